@@ -102,7 +102,6 @@ impl Room {
     /// what the write adds to that prefix.
     pub fn lack(claim: &Claim<'_>, limits: &Limits, budget: &Budget) -> Option<Lack> {
         match claim {
-            Claim { awaits_count: true, .. } => None,
             _ if claim.used_bytes.saturating_add(claim.bytes) > claim.limit_bytes => Some(Lack::Bytes),
             Claim { has_unwanted_key: true, .. } => Some(Lack::NewKey),
             Claim { is_new_folder: true, .. } if refuses_new_folders(limits, budget) => Some(Lack::NewFolder),
@@ -110,13 +109,10 @@ impl Room {
         }
     }
 
-    /// Returns the ID of the claim's key prefix if the write must be delayed: the prefix's size is not known yet, or too many
-    /// bytes for it are proposed but unapplied. Call it only if [`Room::lack`] has found no reason to refuse the write.
+    /// Returns the ID of the claim's key prefix if the write must be delayed, because too many bytes for it are
+    /// proposed but unapplied. Call it only if [`Room::lack`] has found no reason to refuse the write.
     pub fn must_wait(&self, claim: &Claim<'_>, members: usize) -> Option<PrefixId> {
         let prefix = self.id(claim);
-        if claim.awaits_count {
-            return Some(prefix);
-        }
 
         // Only the bytes of earlier unapplied writes are compared with this member's share of the prefix's free space.
         // If this write's own size counted too, small writes could starve a large one.
@@ -176,8 +172,8 @@ impl Room {
         // clients are not left without memory. The excess is bounded like the key index.
         self.table_charge.set(member.state().limits().bytes().min(budget.limit_table_bytes_max()));
 
-        // Retry the delayed writes of every prefix at each tick: the prefix's size may have become known, a compaction
-        // may have freed space, or the limit may have changed.
+        // Retry the delayed writes of every prefix at each tick: a compaction may have freed space, or the limit may
+        // have changed.
         self.woken = self.held.keys().copied().collect();
 
         let cutoff = now.saturating_sub(TIMEOUTS_IN_FLIGHT_MAX * member.settings().request_timeout_ms);

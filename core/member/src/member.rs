@@ -81,9 +81,7 @@ pub struct Member {
     snapshots: Snapshots,
     compaction: Compaction,
     versions: Versions,
-    /// True while a reader thread scans the database to sum the bytes under the key prefixes that have size limits. A
-    /// snapshot may have replaced that database since the scan began.
-    is_counting: bool,
+    limit_jobs: limits::LimitJobs,
     now: Time,
     stats: Stats,
 }
@@ -121,7 +119,7 @@ impl Member {
             snapshots: Snapshots::default(),
             compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
-            is_counting: false,
+            limit_jobs: limits::LimitJobs::default(),
             now: Time::ZERO,
             stats: Stats::default(),
         };
@@ -337,6 +335,10 @@ impl Member {
             }
             ReadDone::Count(count) => {
                 self.counted_for_limits(*count);
+                Ok(())
+            }
+            ReadDone::Gain(gain) => {
+                out.reads.extend(self.advance_gain(gain));
                 Ok(())
             }
             ReadDone::Rows => {

@@ -15,7 +15,10 @@ use mvcc::{
     CompactionRead, HashKv, HashWork, UsageWalk,
     watch::{Allowance, CatchUp, History, Part, REVISIONS_PER_PASS_MAX, StoredEvents},
 };
-use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch, limits::Count};
+use state::{
+    Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch,
+    limits::{Count, Gain, GainRead},
+};
 use std::{
     fmt,
     ops::ControlFlow,
@@ -41,6 +44,8 @@ pub enum ReadJob {
     Compaction(CompactionRead),
     /// Sums the bytes that are stored under the key prefixes that have size limits.
     Count(Box<Count>),
+    /// Reads the sizes of rows that a compaction would remove from a prefix that nears its limit.
+    Gain(Box<GainRead>),
     /// Loads the database rows that the next log entry needs into memory, so that applying it does not wait for the disk.
     Rows(ColdRows),
     /// Reads entries from the WAL for a follower.
@@ -149,8 +154,8 @@ const WATCHERS: u64 = u64::MAX;
 /// The pseudo connection ID under which reads for followers, such as of WAL entries, are scheduled. A quorum may wait
 /// for these reads, so they are scheduled with the short reads.
 const FOLLOWERS: u64 = u64::MAX - 1;
-/// The pseudo connection ID for the jobs that sum the bytes under key prefixes with size limits. After a restart,
-/// writes may wait for those sums, so these jobs must not queue behind background work.
+/// The pseudo connection ID for the jobs that sum the bytes under key prefixes with size limits. A new rule takes
+/// full effect only with its sum, so these jobs must not queue behind background work.
 const LIMITS: u64 = u64::MAX - 2;
 
 /// The scheduling class of a job for the reader threads, named after what waits for the result. Jobs of different classes never
@@ -189,6 +194,7 @@ impl ReadJob {
             ReadJob::History { .. } => Waiter::Many { party: WATCHERS },
             ReadJob::Count(_) => Waiter::Many { party: LIMITS },
             ReadJob::Compaction(_)
+            | ReadJob::Gain(_)
             | ReadJob::HashKv { .. }
             | ReadJob::Hash { .. }
             | ReadJob::Scrub { .. }
@@ -207,6 +213,7 @@ pub enum ReadDone {
     History(Box<History>),
     Compaction(CompactionRead),
     Count(Box<Count>),
+    Gain(Gain),
     /// The rows for the next entry are in memory.
     Rows,
     Log(Box<LogChunk>),
@@ -332,6 +339,7 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
             true => ReadDone::Count(count),
             false => return Ok(ControlFlow::Continue(ReadJob::Count(count))),
         },
+        ReadJob::Gain(read) => ReadDone::Gain(read.run()?),
         ReadJob::Log(read) => ReadDone::Log(Box::new(read.run())),
         ReadJob::Compare { mut received, own } => {
             received.checked.compare(&own);

@@ -1,7 +1,7 @@
 //! Storage limits for key prefixes: the format of the rules that set them, and a member's report of how much of each is used.
 //!
 //! A rule is stored as an ordinary etcd key. The key is `quorate/limits/` ([`RULES`]) followed by the prefix to limit
-//! ([`Pattern`]), and the value is the limit ([`Size`]). A *folder* is a prefix that ends in `/`, such as `/tenants/a/`.
+//! ([`Pattern`]), and the value is the limit ([`Setting`]). A *folder* is a prefix that ends in `/`, such as `/tenants/a/`.
 
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
@@ -22,8 +22,14 @@ pub const REVISION_BYTES: u64 = 256;
 /// Once a prefix uses this percentage of its storage limit, new keys under it are refused. The rest of the limit is left
 /// for updates of existing keys.
 pub const NEW_KEYS_PERCENT: u64 = 90;
-/// Once a prefix uses this percentage of its storage limit, `quorate doctor` warns, and `--quorate-reclaim` compacts old history.
+/// Once a prefix uses this percentage of its storage limit, `quorate doctor` warns, and `--quorate-reclaim` may compact old history.
 pub const NEARLY_FULL_PERCENT: u64 = 80;
+/// `--quorate-reclaim` compacts for a prefix only if that frees this percentage of its limit, beyond any excess over the
+/// limit. It is half the room that is left for updates, so a prefix that updates have filled always reaches it.
+pub const USEFUL_ROOM_PERCENT: u64 = 5;
+/// For this many milliseconds after a refused write, the tools report that its prefix refuses writes. The alert
+/// `EtcdPrefixRefusesWrites` has the same period.
+pub const RECENT_REFUSAL_MS: u64 = 300_000;
 
 /// Maximum number of storage limit rules that a member accepts.
 pub const RULES_MAX: usize = 10_000;
@@ -31,7 +37,14 @@ const PATTERN_BYTES_MAX: usize = 512;
 /// The smallest storage limit that can be set. A smaller number is most likely a size whose unit was forgotten.
 const SIZE_BYTES_MIN: u64 = 1 << 10;
 
+/// The folder that a final `*` stands for is cut to this many bytes, and folders that are equal up to there share one
+/// limit. A `*` in the middle matches no longer folder. That bounds the length of the names in errors and metrics.
+const FOLDER_NAME_BYTES_MAX: usize = 256;
+
 const WILDCARD: &[u8] = b"*/";
+/// The end of a separate rule's value. It makes the value invalid as a [`Size`], so a member that does not know separate
+/// rules ignores the rule, and does not take it for an ordinary one.
+const SEPARATE: &str = " separate";
 
 /// The units of a [`Size`], in descending order.
 const UNITS: [(&str, u64); 9] = [
@@ -53,7 +66,7 @@ pub enum Invalid {
     EmptyPrefix,
     #[error("the prefix has more than {PATTERN_BYTES_MAX} bytes")]
     LongPrefix,
-    #[error("a `*` may only stand for the last folder of the prefix, as in /tenants/*/")]
+    #[error("a `*` may only stand for one whole folder, as in /tenants/*/ or /tenants/*/locks/")]
     MisplacedWildcard,
     #[error("the keys that hold the rules cannot be limited")]
     ReservedPrefix,
@@ -65,34 +78,79 @@ pub enum Invalid {
     Lease,
     #[error("a rule must be written whole, without ignore_value or ignore_lease")]
     Partial,
-    #[error("the cluster has {RULES_MAX} rules already; use one that ends in */")]
+    #[error(
+        "a cluster can have {RULES_MAX} rules; remove some first, and replace those of many folders by one with a `*`"
+    )]
     TooMany,
 }
 
-/// The key prefix to which a storage limit applies, optionally ending in the wildcard `*/`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The key prefix to which a storage limit applies. One of its folders may be the wildcard `*/`. Each prefix that it
+/// matches then has a limit of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pattern<'a> {
-    /// The prefix, without a final `*/`.
+    /// The part before `*/`, or the whole prefix.
     pub base: &'a [u8],
-    /// True if the pattern ends in `*/`. Each prefix of the form `<base><name>/` then has a separate limit.
-    pub is_wildcard: bool,
+    /// The part after `*/`, which may be empty; `None` without a wildcard.
+    pub tail: Option<&'a [u8]>,
 }
 
 impl<'a> Pattern<'a> {
     pub fn parse(text: &'a [u8]) -> Result<Pattern<'a>, Invalid> {
-        let folders = text.strip_suffix(WILDCARD).filter(|base| base.is_empty() || base.ends_with(b"/"));
-        let base = folders.unwrap_or(text);
+        let (base, rest) = text.split_at(text.iter().position(|byte| *byte == b'*').unwrap_or(text.len()));
+        let tail = rest.strip_prefix(WILDCARD).filter(|_| base.is_empty() || base.ends_with(b"/"));
         match text.len() {
             0 => Err(Invalid::EmptyPrefix),
             length if length > PATTERN_BYTES_MAX => Err(Invalid::LongPrefix),
-            _ if base.contains(&b'*') => Err(Invalid::MisplacedWildcard),
+            _ if tail.unwrap_or(rest).contains(&b'*') => Err(Invalid::MisplacedWildcard),
             _ if base.starts_with(RULES) => Err(Invalid::ReservedPrefix),
-            _ => Ok(Pattern { base, is_wildcard: folders.is_some() }),
+            _ => Ok(Pattern { base, tail }),
         }
     }
 
     pub fn text(self) -> Vec<u8> {
-        [self.base, if self.is_wildcard { WILDCARD } else { b"" }].concat()
+        self.with_folder(if self.tail.is_some() { WILDCARD } else { b"" })
+    }
+
+    /// Returns the prefix in which `folder`, with its final slash, takes the place of the wildcard.
+    pub fn with_folder(self, folder: &[u8]) -> Vec<u8> {
+        [self.base, folder, self.tail.unwrap_or_default()].concat()
+    }
+
+    /// Returns the prefix of `key` that this pattern matches.
+    pub fn prefix_of(self, key: &[u8]) -> Option<&[u8]> {
+        let rest = key.strip_prefix(self.base)?;
+        let Some(tail) = self.tail else { return Some(&key[..self.base.len()]) };
+        let folder = folder(rest).filter(|folder| tail.is_empty() || folder.ends_with(b"/"))?;
+        rest[folder.len()..].starts_with(tail).then(|| &key[..self.base.len() + folder.len() + tail.len()])
+    }
+}
+
+/// Returns the folder that a `*` stands for, with its final slash. `rest` is the part of a key after the pattern's base.
+/// The folder is cut to [`FOLDER_NAME_BYTES_MAX`] bytes. Returns `None` if `rest` is shorter than that and has no slash.
+#[inline]
+pub fn folder(rest: &[u8]) -> Option<&[u8]> {
+    let slash = rest.iter().take(FOLDER_NAME_BYTES_MAX).position(|byte| *byte == b'/');
+    rest.get(..slash.map_or(FOLDER_NAME_BYTES_MAX, |at| at + 1))
+}
+
+/// The value of a rule, such as `8MiB` or `8MiB separate`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Setting {
+    pub size: Size,
+    /// True if the keys under the rule's prefix count against no limit of an enclosing prefix.
+    pub is_separate: bool,
+}
+
+impl Setting {
+    pub fn of_value(value: &[u8]) -> Result<Setting, Invalid> {
+        let size = value.trim_ascii_end().strip_suffix(SEPARATE.as_bytes());
+        Ok(Setting { size: Size::of_value(size.unwrap_or(value))?, is_separate: size.is_some() })
+    }
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.size, if self.is_separate { SEPARATE } else { "" })
     }
 }
 
@@ -154,7 +212,8 @@ pub struct Report {
     pub revision: i64,
     /// The valid rules, ordered by prefix.
     pub rules: Vec<Rule>,
-    /// The usage of each limited prefix, the fullest first. A wildcard rule has one entry for each prefix that it matches.
+    /// The usage of each limited prefix, the fullest first. Those that have refused a write recently come right after the
+    /// nearly full ones. A wildcard rule has one entry for each prefix that it matches.
     pub uses: Vec<Use>,
     /// The number of limited prefixes that `uses` leaves out, because it lists only the fullest ones.
     pub omitted: usize,
@@ -167,16 +226,27 @@ pub struct Report {
     pub quota_bytes: Option<u64>,
     /// True if the member is configured to compact history automatically, or if the cluster has been compacted before.
     pub compacts: bool,
+    /// False for a member that ignores a separate rule, and a rule with a `*` in the middle.
+    #[serde(default)]
+    pub knows_separate_rules: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
-    /// The prefix as the operator has set it, with its final `*/` if it has one.
+    /// The prefix as the operator has set it, with its `*/` if it has one.
     pub prefix: String,
     /// `None` for `unlimited`.
     pub limit_bytes: Option<u64>,
     /// False while the member is still reading its database to count the bytes under this rule.
     pub is_counted: bool,
+    #[serde(default)]
+    pub is_separate: bool,
+}
+
+impl Rule {
+    pub fn setting(&self) -> Setting {
+        Setting { size: Size(self.limit_bytes), is_separate: self.is_separate }
+    }
 }
 
 /// The bytes that are stored under one key prefix, and that prefix's storage limit.
@@ -190,6 +260,17 @@ pub struct Use {
     pub used_bytes: u64,
     /// The number of writes that the member has refused because of this limit since the process started.
     pub refusals: u64,
+    /// The time since the last of those refusals. `None` without one, or if the limit has been raised since.
+    #[serde(default)]
+    pub refused_age_ms: Option<u64>,
+    /// True if the prefix counts against no limit of an enclosing prefix.
+    #[serde(default)]
+    pub is_separate: bool,
+}
+
+/// True if a prefix whose last refusal has this age is reported as refusing writes.
+pub fn is_recent(refused_age_ms: Option<u64>) -> bool {
+    refused_age_ms.is_some_and(|age_ms| age_ms < RECENT_REFUSAL_MS)
 }
 
 impl Use {
@@ -239,13 +320,36 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_folder_may_be_a_wildcard() {
-        for (text, base) in [("/a/*/", "/a/"), ("*/", ""), ("/a", "/a"), ("quorate/", "quorate/")] {
+    fn a_separate_rule_is_no_valid_size() {
+        for value in ["8MiB separate", "unlimited separate", "8192 separate\n"] {
+            let setting = Setting::of_value(value.as_bytes()).unwrap();
+            assert!(setting.is_separate && Setting::of_value(setting.to_string().as_bytes()) == Ok(setting));
+            assert_eq!(Size::of_value(value.as_bytes()), Err(Invalid::Size), "{value}");
+        }
+        assert_eq!(
+            Setting::of_value(b"8 mib\n"),
+            Ok(Setting { size: Size(Some(8 << 20)), is_separate: false })
+        );
+        assert_eq!(Setting::of_value(b" separate"), Err(Invalid::Size));
+    }
+
+    #[test]
+    fn one_whole_folder_may_be_a_wildcard() {
+        for (text, key, prefix) in [
+            ("/a/*/", "/a/b/c", Some("/a/b/")),
+            ("/a/*/", "/a/b", None),
+            ("*/", "a/b", Some("a/")),
+            ("/a", "/ab", Some("/a")),
+            ("quorate/", "quorate", None),
+            ("/*/b/", "/a/b/c", Some("/a/b/")),
+            ("/*/b/", "/a/a/b/c", None),
+            ("/*/b/lock", "/a/b/lock", Some("/a/b/lock")),
+        ] {
             let pattern = Pattern::parse(text.as_bytes()).unwrap();
-            assert_eq!((pattern.base, pattern.is_wildcard), (base.as_bytes(), text != base));
+            assert_eq!(pattern.prefix_of(key.as_bytes()), prefix.map(str::as_bytes), "{text} {key}");
             assert_eq!(pattern.text(), text.as_bytes());
         }
-        for text in ["/a/*", "/a*/", "/*/b/", "/*/*/", "*"] {
+        for text in ["/a/*", "/a*/", "/*b/", "/*/b*", "/*/*/", "*"] {
             assert_eq!(Pattern::parse(text.as_bytes()), Err(Invalid::MisplacedWildcard), "{text}");
         }
         assert_eq!(Pattern::parse(b""), Err(Invalid::EmptyPrefix));

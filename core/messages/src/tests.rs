@@ -88,9 +88,11 @@ fn load() {
             "refused_compaction":{"client":{"user":"a","address":null}, "age_ms":3}}"#,
     );
     pin::<limits::Report>(
-        r#"{"member_id":1, "revision":2, "rules":[{"prefix":"p", "limit_bytes":null, "is_counted":true}],
-            "uses":[{"prefix":"p", "rule":"r", "limit_bytes":3, "used_bytes":4, "refusals":5}], "omitted":6,
-            "ignored":[{"prefix":"p", "reason":"r"}], "refuses_new_folders":false, "quota_bytes":7, "compacts":true}"#,
+        r#"{"member_id":1, "revision":2, "rules":[{"prefix":"p", "limit_bytes":null, "is_counted":true, "is_separate":true}],
+            "uses":[{"prefix":"p", "rule":"r", "limit_bytes":3, "used_bytes":4, "refusals":5, "refused_age_ms":8,
+            "is_separate":true}], "omitted":6,
+            "ignored":[{"prefix":"p", "reason":"r"}], "refuses_new_folders":false, "quota_bytes":7, "compacts":true,
+            "knows_separate_rules":true}"#,
     );
     pin::<usage::Running>(r#"{"bytes_in_use":1, "read_bytes":2, "walk":"f"}"#);
     let sums = r#"{"history_bytes":1, "history_versions":2, "keys":3, "live_bytes":4}"#;

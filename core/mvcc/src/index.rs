@@ -67,6 +67,18 @@ impl Index {
         self.keys.get(key).copied().into_iter().flat_map(move |now| self.earlier.rows_from(now, from))
     }
 
+    /// Like [`Index::rows_from`], for the key whose latest state is `latest`.
+    pub fn rows_of(&self, latest: &KeyState, from: i64) -> impl Iterator<Item = RowKey> {
+        self.earlier.rows_from(*latest, from)
+    }
+
+    /// Visits the keys of the range in order, each with its latest state, until `visit` breaks.
+    pub fn each(&self, range: &KeyRange, mut visit: impl FnMut(&[u8], &KeyState) -> ControlFlow<()>) {
+        if let Some(bounds) = range.bounds() {
+            self.keys.each(bounds, |key, latest| visit(key.as_slice(), latest));
+        }
+    }
+
     /// True if every stored row from the main revision `from` on is a version of a key, which [`Index::rows_from`] finds.
     pub fn has_all_rows_from(&self, from: i64) -> bool {
         self.ignored.last().is_none_or(|row| row.main < from)
@@ -117,6 +129,7 @@ impl Index {
     /// Call it after the last [`Index::restore`].
     pub fn finish_restoring(&mut self) {
         self.ignored.sort_unstable();
+        self.earlier.flush_pending();
     }
 
     /// Deletes every live key of the range, in key order. `write` receives each key and its last state, and returns the

@@ -35,7 +35,8 @@ pub use store::{
     Mvcc,
     compact::{CompactionRead, CompactionStep, HASHED_BYTES_MAX},
     hash::{COMPACTION_HASHES_MAX, CompactionHash, HashJob, HashKv, HashWork},
-    restore::{Indexer, Restored, SpawnThread},
+    puts::{PutWalk, StoredPut},
+    restore::{Indexer, Restored, SpawnThread, ValueSizes},
     scan::{Collect, Hits, Scan},
     write::{Change, Operations, Write},
 };

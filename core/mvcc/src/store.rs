@@ -3,6 +3,7 @@
 pub mod compact;
 mod counts;
 pub mod hash;
+pub mod puts;
 pub mod restore;
 pub mod scan;
 pub mod write;

@@ -126,7 +126,7 @@ impl EarlierVersions {
         }
     }
 
-    fn flush_pending(&mut self) {
+    pub fn flush_pending(&mut self) {
         for list in self.pending.iter().filter_map(|state| self.lists.get(state.list as usize)) {
             list.prefetch_end();
         }

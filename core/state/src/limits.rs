@@ -6,27 +6,35 @@
 //! A write adds its rows. A compaction subtracts the rows that it removes, once their removal is committed. So a count
 //! always describes exactly the rows that a snapshot of the database would show.
 //!
-//! The rows that existed before a limit was set are summed by a [`Count`] job, which reads one snapshot of the database on
-//! another thread. The changes after that snapshot are summed separately meanwhile, and the two sums are added at the end.
+//! After a start or a snapshot, the counts come from the index and the sizes that its scan has recorded, so they are ready
+//! with the state. For a rule that is set later, a [`Count`] job sums the existing rows from one snapshot of the database
+//! on another thread. The changes after that snapshot are summed meanwhile, and the two sums are added at the end. No write
+//! waits for a count.
 
 mod claims;
 mod count;
 mod forecast;
+mod gain;
+mod patterns;
 mod prefixes;
+mod refusals;
 mod report;
 mod table;
 
 pub use claims::{Claim, Write};
 pub use count::Count;
 pub use forecast::Forecast;
+pub use gain::{Gain, GainRead, GainStep};
 
 use crate::Error;
 use backend::{Buffer, Ticket};
 use bytes::Bytes;
-use messages::limits::{Invalid, Pattern, REVISION_BYTES, RULES, Size};
-use mvcc::{Collect, KeyRange, KeyValueRef, Mvcc, Scan};
+use messages::limits::{Invalid, Pattern, REVISION_BYTES, RULES, Setting};
+use mvcc::{Collect, KeyRange, KeyValueRef, Mvcc, PutWalk, Scan, ValueSizes};
+use refusals::Refusals;
 use std::collections::{BTreeMap, VecDeque};
-use table::{Progress, Table};
+use table::Table;
+use units::Time;
 
 /// The bytes that one revision of a key counts against the size limit of its prefix.
 #[inline]
@@ -44,17 +52,12 @@ pub struct Limits {
     /// The rows that a compaction has deleted, grouped by the backend batch that holds the deletes. They still count
     /// against their prefixes' size limits until that batch is committed.
     removed: VecDeque<(Ticket, Vec<Bytes>)>,
-    /// True if the existing rows of some limited prefix have yet to be summed, so that a [`Count`] job must be started.
-    is_count_due: bool,
-    /// While false, as after a restart or a snapshot, writes to a limited prefix wait until its stored bytes have been
-    /// counted. [`Limits::settle`] sets it.
-    is_settled: bool,
+    refusals: Refusals,
 }
 
 impl Limits {
-    /// Loads the size limits of key prefixes from the store. The bytes under each prefix remain to be counted, unless
-    /// the prefix has no keys.
-    pub(crate) fn restore(mvcc: &Mvcc, buffer: &Buffer) -> Result<Limits, Error> {
+    /// Loads the size limits of key prefixes from a store that has just been restored, and sums the bytes under them.
+    pub(crate) fn restore(mvcc: &Mvcc, buffer: &Buffer, sizes: &ValueSizes) -> Result<Limits, Error> {
         let mut scan = Scan::new(KeyRange::prefix(RULES), mvcc.revision(), Collect::Rows(usize::MAX));
         while !scan.done {
             mvcc.step_scan(&mut scan, usize::MAX);
@@ -64,7 +67,20 @@ impl Limits {
         for at in scan.hits.rows {
             let row = mvcc.value(buffer, at).map_err(Error::from_mvcc)?;
             // The error can be dropped: `put_rule` records an invalid limit in `ignored`, from where it is reported.
-            let _ = limits.put_rule(KeyValueRef::decode(&row)?, mvcc);
+            let _ = limits.put_rule(KeyValueRef::decode(&row)?, |_| false);
+        }
+
+        // After sorting, the prefixes that another one encloses directly follow it.
+        let mut bases: Vec<_> =
+            limits.table.rules().iter().map(|(pattern, _)| pattern.base.to_vec()).collect();
+        bases.sort_unstable();
+        bases.dedup_by(|inner, outer| inner.starts_with(outer));
+        for base in bases {
+            PutWalk::new(KeyRange::prefix(&base), mvcc.revision()).step(mvcc, usize::MAX, |put| {
+                if let Some(value_bytes) = sizes.get(put.at).filter(|_| !put.key.starts_with(RULES)) {
+                    limits.table.add(put.key, cost(put.key, value_bytes) as i64);
+                }
+            });
         }
         Ok(limits)
     }
@@ -94,43 +110,44 @@ impl Limits {
         let Ok(rule) = KeyValueRef::decode(&change.kv) else { return };
         let text = &rule.key[RULES.len()..];
         let (prefix, revision) = (report::show(text), change.revision.main);
+        // A prefix without keys in the index stores nothing, so it needs no scan to count its bytes. That does not hold
+        // during a compaction, which may have dropped keys from the index whose rows are still stored.
+        let has_rows =
+            |base: &[u8]| mvcc.compactions_queued() > 0 || mvcc.keys_within(&KeyRange::prefix(base), 1) > 0;
         if change.tombstone {
-            self.remove_rule(text);
+            self.remove_rule(text, has_rows);
             log::info!(prefix, revision; "removed the limit of a prefix");
             return;
         }
 
-        match self.put_rule(rule, mvcc) {
-            Ok(size) => log::info!(prefix, limit:% = size, revision; "set the limit of a prefix"),
+        match self.put_rule(rule, has_rows) {
+            Ok(setting) => log::info!(prefix, limit:% = setting, revision; "set the limit of a prefix"),
             Err(reason) => log::warn!(
                 prefix, reason:%, revision, see = "docs/share.md#limit-each-tenant"; "ignoring an invalid limit of a prefix"
             ),
         }
     }
 
-    fn put_rule(&mut self, rule: KeyValueRef<'_>, mvcc: &Mvcc) -> Result<Size, Invalid> {
+    /// `has_rows` says whether rows may be stored under a prefix.
+    fn put_rule(
+        &mut self,
+        rule: KeyValueRef<'_>,
+        has_rows: impl Fn(&[u8]) -> bool,
+    ) -> Result<Setting, Invalid> {
         let text = &rule.key[RULES.len()..];
-        let (pattern, size) = parse(text, rule.value, rule.lease).inspect_err(|reason| {
-            self.remove_rule(text);
+        let (pattern, setting) = parse(text, rule.value, rule.lease).inspect_err(|reason| {
+            self.remove_rule(text, &has_rows);
             self.ignored.insert(text.into(), *reason);
         })?;
         self.ignored.remove(text);
-
-        self.table.set(pattern, size, || {
-            // A prefix without keys in the index stores nothing, so it needs no scan to count its bytes. That does not
-            // hold during a compaction, which may have dropped keys from the index whose rows are still stored.
-            let is_empty =
-                mvcc.compactions_queued() == 0 && mvcc.keys_within(&KeyRange::prefix(pattern.base), 1) == 0;
-            self.is_count_due |= !is_empty;
-            if is_empty { Progress::Counted } else { Progress::Due }
-        });
-        Ok(size)
+        self.table.set(pattern, Some(setting), has_rows(pattern.base));
+        Ok(setting)
     }
 
-    fn remove_rule(&mut self, text: &[u8]) {
+    fn remove_rule(&mut self, text: &[u8], has_rows: impl Fn(&[u8]) -> bool) {
         self.ignored.remove(text);
         if let Ok(pattern) = Pattern::parse(text) {
-            self.table.remove(pattern);
+            self.table.set(pattern, None, has_rows(pattern.base));
         }
     }
 
@@ -153,13 +170,12 @@ impl Limits {
 
     #[inline]
     pub fn is_count_due(&self) -> bool {
-        self.is_count_due
+        self.table.is_count_due()
     }
 
     /// Returns the job that sums the stored bytes of all limited prefixes whose size is not known yet. Only one such
     /// job may run at a time.
     pub(crate) fn begin_count(&mut self, buffer: &mut Buffer) -> Count {
-        self.is_count_due = false;
         Count::new(self.table.begin_count(), buffer.view())
     }
 
@@ -169,30 +185,21 @@ impl Limits {
         self.table.end_count(count.into_table());
     }
 
-    /// From now on, lets writes to a newly limited prefix proceed while its stored bytes are still being counted, so
-    /// that setting a limit stalls no application. Until this is called, such writes wait, so that a prefix cannot
-    /// exceed its limit after a restart or a snapshot. Call it once the member has caught up with the cluster, and
-    /// knows the sizes of all limited prefixes.
-    pub fn settle(&mut self) {
-        self.is_settled = true;
-    }
-
     /// The approximate bytes of memory that the limits take, including the sizes tracked for each sub-prefix of a
     /// wildcard limit.
     pub fn bytes(&self) -> usize {
         self.table.bytes()
     }
 
-    /// Counts a write that the size limit of `prefix` has refused. For a wildcard limit, `prefix` is the matching
-    /// sub-prefix, as in [`Claim::prefix`].
-    pub fn count_refusal(&mut self, prefix: &[u8]) {
-        self.table.count_refusal(prefix);
+    /// Records that the limit of the claim's prefix has refused a write.
+    pub fn count_refusal(&mut self, claim: &Claim<'_>, now: Time) {
+        self.refusals.add(claim.prefix, claim.limit_bytes, now);
     }
 }
 
 /// Parses the key and value that define a size limit. `text` is the key without its prefix `quorate/limits/`. A key
 /// with a lease is invalid.
-fn parse<'a>(text: &'a [u8], value: &[u8], lease: i64) -> Result<(Pattern<'a>, Size), Invalid> {
-    let rule = (Pattern::parse(text)?, Size::of_value(value)?);
+fn parse<'a>(text: &'a [u8], value: &[u8], lease: i64) -> Result<(Pattern<'a>, Setting), Invalid> {
+    let rule = (Pattern::parse(text)?, Setting::of_value(value)?);
     if lease == 0 { Ok(rule) } else { Err(Invalid::Lease) }
 }

@@ -167,13 +167,9 @@ groups:
         annotations:
           summary: The prefix {{ $labels.prefix }} is at {{ $value | humanizePercentage }} of its limit. From 90 %, new keys are refused.
           runbook_url: docs/share.md#clean-up-a-full-prefix
-      # `increase` misses the first refusals of a prefix that filled up between two scrapes, so a new series fires too.
+      # The age needs no earlier sample, so neither a missed scrape nor a new series can mislead this alert.
       - alert: EtcdPrefixRefusesWrites
-        expr: >-
-          count by (job, cluster, namespace, prefix) (
-            increase(quorate_limit_refusals_total{job="etcd"}[5m]) > 0
-            or quorate_limit_refusals_total{job="etcd"} > 0 unless quorate_limit_refusals_total offset 5m
-          )
+        expr: min by (job, cluster, namespace, prefix) (quorate_limit_refused_age_seconds{job="etcd"}) < 300
         labels: {severity: warning}
         annotations:
           summary: Writes to the prefix {{ $labels.prefix }} are refused because of its limit.

@@ -567,8 +567,10 @@ tests:
     input_series:
       - {series: 'quorate_limit_bytes{job="etcd", instance="a", prefix="/slow/"}', values: 100x40}
       - {series: 'quorate_limit_used_bytes{job="etcd", instance="a", prefix="/slow/"}', values: 79x9 85x9 90x9 10x10}
-      - {series: 'quorate_limit_refusals_total{job="etcd", instance="a", prefix="/slow/"}', values: 0x19 7x20}
-      - {series: 'quorate_limit_refusals_total{job="etcd", instance="a", prefix="/sudden/"}', values: _x30 3x10}
+      - {series: 'quorate_limit_refused_age_seconds{job="etcd", instance="a", prefix="/slow/"}', values: _x20 10+60x20}
+      - {series: 'quorate_limit_refused_age_seconds{job="etcd", instance="a", prefix="/sudden/"}', values: _x30 10+60x10}
+      # This prefix was refused long ago, and one scrape fails.
+      - {series: 'quorate_limit_refused_age_seconds{job="etcd", instance="b", prefix="/old/"}', values: 900+60x13 stale 1800+60x25}
     alert_rule_test:
       - {eval_time: 10m, alertname: EtcdPrefixNearLimit, exp_alerts: []}
       - eval_time: 11m

@@ -38,6 +38,7 @@ for n in 1 2; do
 done
 until etcdctl get a; do sleep 1; done
 quorate limit set b 1MiB
+head -c 1100000 /dev/zero | must_fail etcdctl put b
 head -c 600000 /dev/zero | must_fail etcdctl put a
 until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
 quorate backup run --data-dir 1.etcd --to backups --listen-metrics 127.0.0.1:2382 2>backup.log &

@@ -1,5 +1,6 @@
 """Kubernetes' API server on our members."""
 
+import contextlib
 import json
 import time
 import urllib.error
@@ -32,6 +33,14 @@ REPORTS = {
         "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}],
     },
 }
+TENANT = "/tenants/shop/"
+# The tenant stays full for at least this long, which is enough for a restart and an election.
+RETENTION_SECONDS = 60
+FLOODED_NAMESPACE = "/api/v1/namespaces/flooded"
+LEADER_LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager"
+OWN_ENDPOINTS = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+# An API server announces no loopback address. This one is reserved for documentation, and nothing connects to it.
+ADDRESS = "192.0.2.1"
 # The deletion of a Pod on a node, or of an object with a finalizer, begins with an update.
 FLOODS = {
     OBJECTS: {},
@@ -148,6 +157,79 @@ def test_floods(host, programs):
             remove(plane, f"{path}/flood-{name}")
         assert not plane.items(path)
         plane.put(path, "POST", body | {"metadata": {"name": "afterwards", "annotations": {"padding": "x" * PADDING_BYTES}}})
+
+
+def is_updated(plane: ApiServer, path: str, size: int) -> bool:
+    """Changes an annotation of `size` bytes. Returns false if a limit refuses that."""
+    patch = {"metadata": {"annotations": {"padding": str(time.time_ns()).ljust(size, "x")}}}
+    try:
+        plane.open(path, "PATCH", patch, "application/merge-patch+json").close()
+    except urllib.error.HTTPError as error:
+        assert "etcdserver: prefix limit reached" in error.read().decode()
+        return False
+    return True
+
+
+def test_full_tenant(host, programs):
+    """With the separate rules of docs/share.md, a full tenant restarts its control plane, elects a leader, and deletes its flood."""
+    members = host.members(programs / "bin/etcd")
+    members.stop(0)
+    members.start(0, flags=[f"--auto-compaction-retention={RETENTION_SECONDS}s"])
+    until("the member is healthy again", members.are_healthy)
+    quorate = programs / "bin/quorate"
+    host.run(quorate, "limit", "set", "/tenants/*/", LIMIT_BYTES)
+    # These are the manual's sizes for one API server and one leader.
+    host.run(quorate, "limit", "set", "/tenants/*/registry/leases/", "144KiB", "--separate")
+    host.run(quorate, "limit", "set", "/tenants/*/registry/masterleases/", "12KiB", "--separate")
+
+    def limits() -> dict[str, dict]:
+        return {row["prefix"]["text"]: row for row in json.loads(host.run(quorate, "limit", "list", "-w", "json").stdout)["limits"]}
+
+    def leader() -> str | None:
+        return (plane.get(LEADER_LEASE) or {}).get("spec", {}).get("holderIdentity")
+
+    def is_announced() -> bool:
+        return ADDRESS in json.dumps(plane.get(OWN_ENDPOINTS))
+
+    flags = [f"--etcd-prefix={TENANT}registry", "--endpoint-reconciler-type=lease", f"--advertise-address={ADDRESS}"]
+    plane = ApiServer(host.directory, members, *flags)
+    plane.start_controllers("--leader-elect=true")
+    first_leader = until("the controller manager is elected", leader)
+    plane.put("/api/v1/namespaces", "POST", {"metadata": {"name": "flooded"}})
+    until("the controllers run", lambda: plane.get(f"{FLOODED_NAMESPACE}/serviceaccounts/default") and is_announced())
+
+    # New objects fill 90 % of the limit, and updates fill the rest.
+    plane.put(OBJECTS, "POST", {"metadata": {"name": "churn"}})
+    flood(plane, f"{FLOODED_NAMESPACE}/configmaps", {})
+    for size in [PADDING_BYTES, PADDING_BYTES // 20, 1]:
+        while is_updated(plane, f"{OBJECTS}/churn", size):
+            pass
+    assert limits()[TENANT]["percent"] >= 99
+
+    # The old API server's key has expired, so the new one must create it again.
+    plane.end()
+    master_leases = f"{TENANT}registry/masterleases/"
+    members.ctl("del", "--prefix", master_leases)
+    plane.restart(*flags)
+    plane.start_controllers("--leader-elect=true")
+    until("the API server has its lease", lambda: ADDRESS in members.ctl("get", "--prefix", "--keys-only", master_leases).stdout)
+    assert is_announced()
+    second_leader = until("the new controller manager is elected", lambda: leader() != first_leader and leader())
+    assert limits()[TENANT]["percent"] >= 90
+
+    # The deletion of a namespace begins with an update, for which a compaction must make room. The controllers do the rest.
+    def is_deleted() -> bool:
+        with contextlib.suppress(urllib.error.HTTPError):
+            plane.open(FLOODED_NAMESPACE, "DELETE").close()
+        return "flooded" not in [item["metadata"]["name"] for item in plane.items("/api/v1/namespaces")]
+
+    until("the flood is deleted", is_deleted, 4 * RETENTION_SECONDS)
+    until("the tenant has room again", lambda: limits()[TENANT]["percent"] < 50, 4 * RETENTION_SECONDS)
+    plane.open(OBJECTS, "POST", {"metadata": {"name": "afterwards"}}).close()
+
+    assert all(process.poll() is None for process in plane.processes)
+    assert leader() == second_leader and is_announced()
+    assert [row["refusals"] for row in limits().values() if row["is_separate"]] == [0, 0]
 
 
 def range_streams(members: Members, metric: str, label: str = "") -> float:

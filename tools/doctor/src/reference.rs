@@ -297,7 +297,7 @@ const SECTIONS: &[Section] = &[
             ),
             finding(
                 "limit-reached",
-                "A prefix has reached 90 % of its limit, so it takes no new keys. At 100 %, updates are refused too.",
+                "The limit of a prefix has refused a write within the last five minutes, or the prefix has reached 90 % of it and takes no new keys. A large value can be refused at any percentage.",
                 "[Clean up the prefix, or raise its limit](../share.md#clean-up-a-full-prefix).",
             ),
             finding(

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use client::{Client, method};
 use cobra::exit::{self, Failure};
-use messages::limits::{RULES, Report, Size};
+use messages::limits::{Pattern, RULES, Report, Setting, Size};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 use serde::Serialize;
 use session::{
@@ -13,7 +13,7 @@ use session::{
 };
 use terminal::{argument, line, name};
 
-use crate::{ROUTE, warnings};
+use crate::{ROUTE, best, coverage, raw, warnings};
 
 /// The pause between two rounds of questions to the members doubles within these bounds.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -25,6 +25,8 @@ pub struct Changed {
     pub revision: i64,
     /// The members on which the change is in force.
     pub members: Vec<String>,
+    /// Sentences on what the rule covers now, escaped for a terminal.
+    pub notes: Vec<String>,
     /// Escaped for a terminal.
     pub warnings: Vec<String>,
 }
@@ -40,7 +42,42 @@ fn failed(error: client::Error) -> Failure {
     Failure::new(exit::ERROR, format!("{}{hint}", line(error.to_string())))
 }
 
-pub async fn set(session: &Session, client: &Client, prefix: &[u8], size: Size) -> Result<Changed, Failure> {
+/// Returns the value to write, unless a member could not enforce it. `is_separate` is `None` to keep what the rule has.
+fn choose_setting(
+    pattern: Pattern<'_>,
+    size: Size,
+    is_separate: Option<bool>,
+    answers: &[(String, Report)],
+) -> Result<Setting, Failure> {
+    let rule = notation::quote(pattern.text());
+    let newest = answers
+        .iter()
+        .map(|(_, report)| report)
+        .max_by_key(|report| (report.knows_separate_rules, report.revision));
+    let was_separate =
+        newest.is_some_and(|report| report.rules.iter().any(|it| it.prefix == rule && it.is_separate));
+    let setting = Setting { size, is_separate: is_separate.unwrap_or(was_separate) };
+
+    let unable = answers.iter().filter(|(_, report)| !report.knows_separate_rules);
+    let unable: Vec<String> = unable.map(|(member, _)| name(member)).collect();
+    if !unable.is_empty() && (setting.is_separate || pattern.tail.is_some_and(|tail| !tail.is_empty())) {
+        let message = format!(
+            "nothing was changed, because an earlier Quorate on {} would ignore a rule that is separate or has a * in \
+             the middle; upgrade every member first",
+            unable.join(", ")
+        );
+        return Err(Failure::new(exit::ERROR, message));
+    }
+    Ok(setting)
+}
+
+pub async fn set(
+    session: &Session,
+    client: &Client,
+    pattern: Pattern<'_>,
+    size: Size,
+    is_separate: Option<bool>,
+) -> Result<Changed, Failure> {
     // Ask first, so that no rule is left in a cluster that would not enforce it.
     let before = ROUTE.gather(client, &session.config, session.command_timeout()).await;
     if before.answers.is_empty() {
@@ -50,9 +87,11 @@ pub async fn set(session: &Session, client: &Client, prefix: &[u8], size: Size) 
         ));
     }
 
+    let setting = choose_setting(pattern, size, is_separate, &before.answers)?;
+    let prefix = &pattern.text()[..];
     let request = PutRequest {
         key: [RULES, prefix].concat().into(),
-        value: size.to_string().into(),
+        value: setting.to_string().into(),
         ..PutRequest::default()
     };
     let revision = client
@@ -64,17 +103,44 @@ pub async fn set(session: &Session, client: &Client, prefix: &[u8], size: Size) 
         .revision;
 
     let rule = notation::quote(prefix);
-    let Reports { mut answers, unseen } = settle(session, client, revision, &rule).await;
-    answers.retain(|(_, report)| report.rules.iter().any(|it| it.prefix == rule && it.limit_bytes == size.0));
-    if answers.is_empty() {
+    let Reports { mut answers, mut unseen } = settle(session, client, revision, &rule).await;
+    let has_rule =
+        |report: &Report| report.rules.iter().any(|it| it.prefix == rule && it.setting() == setting);
+    let lacking = answers.extract_if(.., |(_, report)| !has_rule(report));
+    unseen.extend(
+        lacking.map(|(member, _)| Unseen {
+            member,
+            reason: Reason::Failed("it does not report this rule".into()),
+        }),
+    );
+    let Some(report) = best(&answers) else {
         return Err(no_report(
             "the rule was written, but no member reports it; another client may have changed it",
             &unseen,
         ));
+    };
+
+    let uses: Vec<_> = report.uses.iter().filter(|row| row.rule == rule).collect();
+    let mut notes = Vec::from_iter(coverage::stored(pattern, &uses, report));
+    if setting.is_separate || pattern.tail.is_none() && uses.iter().any(|row| row.is_separate) {
+        notes.push("It is separate, so its keys count against no limit of an enclosing prefix.".into());
     }
 
-    let warnings = [warnings::of_rule(&rule, &answers), warnings::of_members(&answers, &unseen)].concat();
-    Ok(Changed { revision, members: answers.into_iter().map(|(member, _)| member).collect(), warnings })
+    let mut warnings = [warnings::of_rule(&rule, &answers), warnings::of_members(&answers, &unseen)].concat();
+    let example = if pattern.tail.is_none() {
+        Some(prefix.to_vec())
+    } else {
+        uses.first().map(|row| raw(&row.prefix).0)
+    };
+    if let Some(example) = example.filter(|_| !prefix.ends_with(b"/")) {
+        warnings.extend(coverage::neighbour(session, client, &example).await);
+    }
+    Ok(Changed {
+        revision,
+        members: answers.into_iter().map(|(member, _)| member).collect(),
+        notes,
+        warnings,
+    })
 }
 
 /// Also removes an invalid rule, and works on a cluster of Go etcd.
@@ -96,7 +162,8 @@ pub async fn remove(session: &Session, client: &Client, prefix: &[u8]) -> Result
     let Reports { answers, mut unseen } = settle(session, client, revision, &notation::quote(prefix)).await;
     unseen.retain(|it| it.reason != Reason::NoRoute);
     let warnings = unseen.iter().map(|it| format!("The limit may still hold on {}.", it.text())).collect();
-    Ok(Changed { revision, members: answers.into_iter().map(|(member, _)| member).collect(), warnings })
+    let members = answers.into_iter().map(|(member, _)| member).collect();
+    Ok(Changed { revision, members, notes: Vec::new(), warnings })
 }
 
 /// Waits until each member that answers has applied `revision`, and is not counting for `rule`. A count always ends,
@@ -120,5 +187,24 @@ async fn settle(session: &Session, client: &Client, revision: i64, rule: &str) -
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(POLL_PAUSE_MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_would_ignore_the_rule_is_named() {
+        let answers = [("new", true), ("old", false)].map(|(member, knows_separate_rules)| {
+            (member.to_owned(), Report { knows_separate_rules, ..Report::default() })
+        });
+        let choose = |text: &str, is_separate| {
+            choose_setting(Pattern::parse(text.as_bytes()).unwrap(), Size(None), is_separate, &answers)
+        };
+        assert!(choose("/a/*/", None).is_ok());
+        for refused in [choose("/a/", Some(true)), choose("/*/a/", None)] {
+            assert!(format!("{refused:?}").contains("an earlier Quorate on old would ignore"));
+        }
     }
 }

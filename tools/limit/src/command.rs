@@ -2,6 +2,7 @@
 
 use cobra::{
     exit::{Failure, Outcome, bad_args, write_line, write_out},
+    flag::Flag,
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -49,18 +50,25 @@ const SET: Command<Action> = Command {
     long: "Sets or changes the limit of a prefix. SIZE is written like 8MiB or 500MB, or is unlimited.\n\
            From 90 % of the limit, new keys are refused. At the limit, updates are refused too. Deleting always works, and\n\
            frees room after the next compaction.\n\
-           A final */ gives each folder at that level its own limit. A rule for one folder overrides that.\n\
-           The command returns once every member that answers enforces the rule.\n",
+           One folder of the prefix may be a *, which gives each matching prefix its own limit. A rule for exactly one of\n\
+           those prefixes overrides that. The limits of enclosing prefixes apply too, unless the rule is separate.\n\
+           The command returns once every member that answers enforces the rule, and prints what the prefix stores.\n",
     example: "  quorate limit set '/tenants/*/' 100MiB\n  quorate limit set /tenants/large/ 1GiB\n  \
-              quorate limit set /registry/leases/ unlimited",
-    ..Command::leaf("set PREFIX SIZE", "Sets the limit of a prefix", &[], Action::Set)
+              quorate limit set '/tenants/*/registry/leases/' 16MiB --separate",
+    ..Command::leaf("set PREFIX SIZE", "Sets the limit of a prefix", &[SEPARATE], Action::Set)
 };
+
+const SEPARATE: Flag = Flag::bool(
+    "separate",
+    "count the prefix against no limit of an enclosing prefix; a rule stays separate until --separate=false",
+);
 
 /// # Errors
 /// The arguments are invalid, the change is refused, or no member reports its limits.
 pub fn run(mut run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
-    let size = if action == Action::Set { Some(size(&run.args)?) } else { None };
+    let args = run.args.clone();
+    let rule = if action == Action::Set { Some(rule(&args)?) } else { None };
 
     session::block_on(async {
         let mut session = Session::open(&mut run)?;
@@ -70,9 +78,10 @@ pub fn run(mut run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
         let wants_json = session.wants_json()?;
         let client = session.client().await?;
 
-        match (run.args.first(), size) {
-            (Some(prefix), Some(size)) => {
-                let changed = change::set(&session, &client, prefix, size).await?;
+        match (args.first(), rule) {
+            (Some(prefix), Some((pattern, size))) => {
+                let is_separate = run.flags.changed("separate").then(|| run.flags.bool("separate"));
+                let changed = change::set(&session, &client, pattern, size, is_separate).await?;
                 let members: Vec<String> = changed.members.iter().map(name).collect();
                 let done = format!("The limit of {} is {size} on {}.", name(prefix), members.join(", "));
                 print_change(&changed, &done, wants_json)
@@ -88,16 +97,19 @@ pub fn run(mut run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
     })
 }
 
-/// Checks the arguments of `set`, and returns its size.
-fn size(args: &[Arg]) -> Result<Size, Failure> {
+/// Checks the arguments of `set`, and returns its prefix and its size.
+fn rule(args: &[Arg]) -> Result<(Pattern<'_>, Size), Failure> {
     let [prefix, size] = args else {
         let count = args.len();
         return Err(bad_args(format!(
             "set takes PREFIX and SIZE, not {count} arguments; put a prefix with a * in quotes"
         )));
     };
-    Pattern::parse(prefix).map_err(|reason| bad_args(format!("cannot limit {}: {reason}", name(prefix))))?;
-    Size::of_value(size).map_err(|reason| bad_args(format!("cannot set a limit of {}: {reason}", name(size))))
+    let pattern = Pattern::parse(prefix)
+        .map_err(|reason| bad_args(format!("cannot limit {}: {reason}", name(prefix))))?;
+    let size = Size::of_value(size)
+        .map_err(|reason| bad_args(format!("cannot set a limit of {}: {reason}", name(size))))?;
+    Ok((pattern, size))
 }
 
 fn print_warnings(warnings: &[String]) {
@@ -111,6 +123,7 @@ fn print_change(changed: &Changed, done: &str, wants_json: bool) -> Outcome {
         return write_line(&json(changed));
     }
     write_line(done)?;
+    changed.notes.iter().try_for_each(|note| write_line(note))?;
     print_warnings(&changed.warnings);
     Ok(())
 }
@@ -151,6 +164,6 @@ fn row(limit: &Limit) -> [String; 6] {
         Size(limit.limit_bytes).to_string(),
         grouped(limit.refusals),
         name(&limit.prefix),
-        name(&limit.rule),
+        name(&limit.rule) + if limit.is_separate { " (separate)" } else { "" },
     ]
 }

@@ -5,6 +5,7 @@
 
 mod change;
 mod command;
+mod coverage;
 mod list;
 mod warnings;
 

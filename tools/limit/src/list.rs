@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use client::{Client, Config};
-use messages::limits::{NEW_KEYS_PERCENT, Report, Use};
+use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Report, Use, is_recent};
 use serde::Serialize;
 use session::reports::{Reports, Unseen};
 use terminal::{Raw, line, name};
@@ -16,7 +16,7 @@ pub struct Listing {
     /// The members that have reported their limits.
     pub members: Vec<String>,
     pub unseen: Vec<Unseen>,
-    /// The fullest first. The rules that are not counted yet, and the wildcards without a folder, come last.
+    /// In the order of [`Report::uses`]. The rules that are not counted yet, and the wildcards without a folder, come last.
     pub limits: Vec<Limit>,
     /// The number of less full prefixes that `limits` leaves out.
     pub omitted: usize,
@@ -37,12 +37,35 @@ pub struct Limit {
     pub percent: Option<u64>,
     /// The writes that the members have refused since their starts.
     pub refusals: u64,
+    /// The time since the last of those refusals. `None` without one, or if the limit has been raised since.
+    pub refused_age_ms: Option<u64>,
+    /// True if the prefix counts against no limit of an enclosing prefix.
+    pub is_separate: bool,
 }
 
 impl Limit {
+    /// Leaves out the refusals, which are summed over the members.
+    fn of(row: &Use) -> Limit {
+        Limit {
+            prefix: raw(&row.prefix),
+            rule: raw(&row.rule),
+            limit_bytes: row.limit_bytes,
+            used_bytes: Some(row.used_bytes),
+            percent: row.percent(),
+            refusals: 0,
+            refused_age_ms: None,
+            is_separate: row.is_separate,
+        }
+    }
+
     #[must_use]
     pub fn refuses_new_keys(&self) -> bool {
         self.percent >= Some(NEW_KEYS_PERCENT)
+    }
+
+    #[must_use]
+    pub fn has_refused_recently(&self) -> bool {
+        is_recent(self.refused_age_ms)
     }
 }
 
@@ -55,18 +78,24 @@ impl Listing {
     fn of(Reports { answers, unseen }: Reports<Report>) -> Listing {
         let Some(report) = best(&answers) else { return Listing { unseen, ..Listing::default() } };
 
-        let mut refusals = HashMap::<&str, u64>::new();
-        for row in answers.iter().flat_map(|(_, report)| &report.uses) {
-            *refusals.entry(&row.prefix).or_default() += row.refusals;
+        // A folder that stores nothing is reported only by the members that have refused a write to it.
+        let mut counted = Vec::<Limit>::new();
+        let mut positions = HashMap::<&str, usize>::new();
+        let rows = answers.iter().flat_map(|(_, report)| &report.uses);
+        for row in report.uses.iter().chain(rows.clone().filter(|row| is_recent(row.refused_age_ms))) {
+            positions.entry(&row.prefix).or_insert_with(|| {
+                counted.push(Limit::of(row));
+                counted.len() - 1
+            });
         }
-        let counted = report.uses.iter().map(|row: &Use| Limit {
-            prefix: raw(&row.prefix),
-            rule: raw(&row.rule),
-            limit_bytes: row.limit_bytes,
-            used_bytes: Some(row.used_bytes),
-            percent: row.percent(),
-            refusals: refusals[&row.prefix[..]],
-        });
+        for row in rows {
+            if let Some(limit) = positions.get(&row.prefix[..]).map(|at| &mut counted[*at]) {
+                limit.refusals += row.refusals;
+                limit.refused_age_ms = limit.refused_age_ms.into_iter().chain(row.refused_age_ms).min();
+            }
+        }
+        counted
+            .sort_by_key(|limit| limit.percent < Some(NEARLY_FULL_PERCENT) && !limit.has_refused_recently());
 
         let listed: std::collections::HashSet<&str> = report.uses.iter().map(|row| &row.rule[..]).collect();
         let others =
@@ -78,13 +107,15 @@ impl Listing {
                 used_bytes: (rule.is_counted && report.omitted == 0).then_some(0),
                 percent: None,
                 refusals: 0,
+                refused_age_ms: None,
+                is_separate: rule.is_separate,
             });
 
         let ignored = report.ignored.iter().map(|it| {
             format!("The rule for {} is ignored, because {}.", name(raw(&it.prefix)), line(&it.reason))
         });
         Listing {
-            limits: counted.chain(others).collect(),
+            limits: counted.into_iter().chain(others).collect(),
             omitted: report.omitted,
             warnings: ignored.chain(crate::warnings::of_members(&answers, &unseen)).collect(),
             members: answers.iter().map(|(member, _)| member.clone()).collect(),

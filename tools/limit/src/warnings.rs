@@ -87,45 +87,63 @@ fn full_prefixes(rule: &str, report: &Report) -> Option<String> {
 fn lower_limit(rule: &str, rules: &[Rule]) -> Option<String> {
     let bytes = |rule: &Rule| rule.limit_bytes.unwrap_or(u64::MAX);
     let own_bytes = bytes(rules.iter().find(|it| it.prefix == rule)?);
-    let text = raw(rule).0;
-    let own = Pattern::parse(&text).ok()?;
+    let texts: Vec<_> = rules.iter().map(|it| raw(&it.prefix).0).collect();
 
-    let applies = |other: &Rule| {
-        let text = raw(&other.prefix).0;
-        let Ok(Pattern { base, is_wildcard }) = Pattern::parse(&text) else { return false };
-        let Some(rest) = own.base.strip_prefix(base) else { return false };
-        let folder = rest.iter().position(|byte| *byte == b'/').map(|slash| &own.base[..=base.len() + slash]);
-        let is_overridden = folder.is_some_and(|folder| rules.iter().any(|it| raw(&it.prefix).0 == folder));
-        !is_wildcard || !rest.is_empty() && !is_overridden
+    // The rule's text stands for its keys, with `*` as the name of a folder. For a wildcard, it also stands for the
+    // folder whose final slash the operator may have forgotten.
+    let key = raw(rule).0;
+    let folder = [&key[..], if key.ends_with(b"/") { b"" } else { b"/" }].concat();
+    let matches = rules.iter().zip(&texts).filter_map(|(other, text)| {
+        let pattern = Pattern::parse(text).ok()?;
+        let prefix = pattern.prefix_of(if pattern.tail.is_some() { &folder } else { &key })?;
+        Some((other, pattern, prefix.len()))
+    });
+    let matches: Vec<_> = matches.collect();
+    let shortest = matches.iter().filter(|(other, ..)| other.is_separate).map(|(.., length)| *length).max();
+    let applies = |&&(_, pattern, length): &&(&Rule, Pattern<'_>, usize)| {
+        let precedence = |pattern: Pattern<'_>| pattern.tail.map(|_| pattern.base.len());
+        let overrides = |&(_, other, other_length): &(_, _, _)| {
+            other_length == length && precedence(other) < precedence(pattern)
+        };
+        Some(length) >= shortest && !matches.iter().any(overrides)
     };
-    let lower = rules
+    let lower = matches
         .iter()
-        .filter(|other| bytes(other) < own_bytes && applies(other))
+        .filter(applies)
+        .map(|(other, ..)| *other)
+        .filter(|other| bytes(other) < own_bytes)
         .min_by_key(|other| bytes(other))?;
     Some(format!(
         "The lower limit of {} for {} still applies to these keys. To override a wildcard, name exactly one of its \
-         folders, with the final slash.",
+         folders, with the final slash. To count these keys against their own limit alone, add --separate.",
         Size(lower.limit_bytes),
         name(raw(&lower.prefix))
     ))
 }
 
-/// Adds up the limits that no other limit encloses. A wildcard without folders counts as one folder.
+/// Adds up the limits that are separate, or that no other limit encloses. A wildcard without folders counts as one folder.
 fn sum_of_limits(report: &Report) -> u64 {
-    let used = report.uses.iter().map(|row| (&row.prefix, row.limit_bytes));
+    let used = report.uses.iter().map(|row| (&row.prefix, row.limit_bytes, row.is_separate));
     let listed: std::collections::HashSet<&String> = report.uses.iter().map(|row| &row.rule).collect();
     let unused = report
         .rules
         .iter()
         .filter(|rule| !listed.contains(&rule.prefix))
-        .map(|rule| (&rule.prefix, rule.limit_bytes));
-    let mut limits: Vec<(Vec<u8>, u64)> =
-        used.chain(unused).filter_map(|(prefix, bytes)| Some((raw(prefix).0, bytes?))).collect();
+        .map(|rule| (&rule.prefix, rule.limit_bytes, rule.is_separate));
+    let mut limits: Vec<_> =
+        used.chain(unused).map(|(prefix, bytes, is_separate)| (raw(prefix).0, bytes, is_separate)).collect();
 
     // After sorting, the prefixes that another one encloses directly follow it.
     limits.sort();
-    limits.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
-    limits.iter().fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
+    let mut enclosing: Vec<(&[u8], bool)> = Vec::new();
+    let mut sum = 0u64;
+    for (prefix, bytes, is_separate) in &limits {
+        while enclosing.pop_if(|(outer, _)| !prefix.starts_with(outer)).is_some() {}
+        let is_capped = !is_separate && enclosing.last().is_some_and(|(_, caps)| *caps);
+        sum = sum.saturating_add(bytes.filter(|_| !is_capped).unwrap_or(0));
+        enclosing.push((prefix, is_capped || bytes.is_some()));
+    }
+    sum
 }
 
 #[cfg(test)]
@@ -138,7 +156,7 @@ mod tests {
             rule: "r".into(),
             limit_bytes,
             used_bytes,
-            refusals: 0,
+            ..Use::default()
         };
         let uses = uses.iter().map(row).collect();
         vec![("m".into(), Report { uses, quota_bytes: Some(20_000), compacts: true, ..Report::default() })]
@@ -156,6 +174,14 @@ mod tests {
             warning.starts_with("The limits add up to 12 kB, which exceeds half the quota of 20 kB."),
             "{warning}"
         );
+    }
+
+    #[test]
+    fn a_separate_limit_adds_to_the_one_around_it() {
+        let mut answers =
+            report(&[("/a/", Some(6000), 0), ("/a/b/", Some(3000), 0), ("/a/c/", Some(500), 0)]);
+        answers[0].1.uses[1].is_separate = true;
+        assert_eq!(sum_of_limits(&answers[0].1), 9000);
     }
 
     #[test]

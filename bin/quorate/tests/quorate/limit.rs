@@ -45,7 +45,7 @@ fn a_slip_sets_nothing() {
     let site = Site::new(1, "");
     for (line, part) in [
         ("/a/ 8", "give its unit"),
-        ("/a/* 8MiB", "may only stand for the last folder"),
+        ("/a/* 8MiB", "may only stand for one whole folder"),
         ("/a/", "PREFIX and SIZE"),
     ] {
         site.expect(&format!("limit set {line} @1"), 128, part);
@@ -68,6 +68,37 @@ fn a_rule_that_overrides_nothing_gets_a_warning() {
         let text = site.expect(&format!("limit set {prefix} 1MB @1"), 0, "1MB");
         assert!(!text.contains("Warning"), "{text}");
     }
+}
+
+#[test]
+fn a_new_rule_says_what_it_covers() {
+    let site = Site::new(1, "--quorate-reclaim 1h");
+    ["/t-1/k", "/t-10/k"].into_iter().for_each(|key| put(&site, key, 0, "OK"));
+    site.expect("limit set t-1/ 1MB @1", 0, "It covers no key yet.");
+    site.expect("limit set /t-1/ 1MB @1", 0, "It stores 1.3 kB now.");
+    site.expect("limit set /*/ 1MB @1", 0, "It covers 1 folder now. The largest, /t-10/, stores 1.3 kB.");
+    site.expect("limit set /t-1 1MB @1", 0, "/t-1 also covers /t-10/k");
+    assert!(!site.expect("limit set /t-10 1MB @1", 0, "1MB").contains("Warning"));
+}
+
+#[test]
+fn a_separate_prefix_outlives_its_full_tenant() {
+    let site = Site::new(1, "--quorate-reclaim 1h");
+    site.expect("limit set /t/*/ 2kB @1", 0, "2kB");
+    put(&site, "/t/a/k", 0, "OK");
+    put(&site, "/t/a/l/k", 1, "above its limit of 2kB");
+    site.expect("doctor @1", 1, "63 % of its limit of 2kB");
+    site.expect("limit set /t/*/l/ 3kB @1", 0, "The lower limit of 2kB for /t/*/ still applies");
+
+    // A change of the size alone keeps the rule separate.
+    for rest in ["3kB --separate", "4kB"] {
+        let text = site.expect(&format!("limit set /t/*/l/ {rest} @1"), 0, "It is separate");
+        assert!(!text.contains("Warning"), "{text}");
+        put(&site, "/t/a/l/k", 0, "OK");
+    }
+    site.expect("limit list @1", 0, "/t/*/l/ (separate)");
+    site.expect("limit set /t/*/l/ 4kB --separate=false @1", 0, "still applies");
+    put(&site, "/t/a/l/k", 1, "above its limit of 2kB");
 }
 
 #[test]

@@ -207,6 +207,7 @@ impl Services {
             ReadDone::History(_)
             | ReadDone::Compaction(_)
             | ReadDone::Count(_)
+            | ReadDone::Gain(_)
             | ReadDone::Rows
             | ReadDone::Log(_) => {
                 unreachable!("the member started this job")

@@ -80,7 +80,7 @@ impl Env<'_> {
         let claims = state.claims(write);
         for claim in &claims {
             if let Some(lack) = Room::lack(claim, state.limits(), self.budget) {
-                self.member.state_mut().limits_mut().count_refusal(claim.prefix);
+                self.member.state_mut().limits_mut().count_refusal(claim, self.now);
                 return Err(status::limit_reached(claim, lack));
             }
         }

@@ -4,6 +4,9 @@
 //! builds the index meanwhile.
 
 mod batch;
+mod sizes;
+
+pub use sizes::ValueSizes;
 
 use self::batch::{Batch, Sorted};
 use super::{compact::Compactor, counts::Counts, hash::CompactionHashes};
@@ -37,6 +40,7 @@ pub struct Restored {
     pub leases: Vec<(Bytes, i64)>,
     /// The revision of a compaction that was scheduled but not finished. The caller must pass it to [`Mvcc::compact`].
     pub resume_compaction: Option<i64>,
+    pub value_sizes: ValueSizes,
 }
 
 /// Runs a closure on a new thread. The caller supplies this function, because the `core` crates never start threads themselves.
@@ -56,6 +60,7 @@ pub struct Indexer {
     work: Builder,
     spawn: Option<SpawnThread>,
     batch: Batch,
+    value_sizes: ValueSizes,
     /// Number of rows so far.
     rows: usize,
     /// Revision of the last row.
@@ -107,6 +112,7 @@ impl Indexer {
             work: Builder::Inline(Box::default()),
             spawn,
             batch: Batch::default(),
+            value_sizes: ValueSizes::default(),
             rows: 0,
             last: None,
             fault: None,
@@ -139,6 +145,9 @@ impl Indexer {
         let lease = if row.tombstone { 0 } else { kv.lease };
         let state = KeyState::read(row, kv.create_revision, kv.version)?;
 
+        if kv.version > 0 {
+            self.value_sizes.push(row.into(), kv.value.len());
+        }
         self.batch.push(kv.key, state, lease);
         self.rows += 1;
         if self.batch.bytes() >= (self.rows * BATCH_BYTES_PER_ROW).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX) {
@@ -203,7 +212,8 @@ impl Builder {
 impl Mvcc {
     /// Restores the key space from the database that `read_tx` reads. The indexer `rows` must have been given exactly
     /// the rows of that database's `key` bucket.
-    pub fn restore(read_tx: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
+    pub fn restore(read_tx: &ReadTx, mut rows: Indexer) -> Result<Restored, Error> {
+        let value_sizes = std::mem::take(&mut rows.value_sizes);
         let (Built { index, leases, first_repeat }, current) = rows.finish()?;
         let finished = meta::compaction_mark(read_tx, meta::FINISHED_COMPACT)?;
         let scheduled = meta::compaction_mark(read_tx, meta::SCHEDULED_COMPACT)?;
@@ -228,7 +238,7 @@ impl Mvcc {
             operations: Operations::default(),
         };
         let resume_compaction = scheduled.filter(|scheduled| *scheduled > compacted);
-        Ok(Restored { mvcc, leases: leases.sorted(), resume_compaction })
+        Ok(Restored { mvcc, leases: leases.sorted(), resume_compaction, value_sizes })
     }
 }
 

@@ -29,7 +29,8 @@ impl World {
     pub fn restored(committer: Committer) -> World {
         let mut buffer = Buffer::new(committer.reader());
         let rows = Indexer::read(buffer.read_tx()).unwrap();
-        let Restored { mut mvcc, leases, resume_compaction } = Mvcc::restore(buffer.read_tx(), rows).unwrap();
+        let Restored { mut mvcc, leases, resume_compaction, .. } =
+            Mvcc::restore(buffer.read_tx(), rows).unwrap();
         mvcc.set_row_cache_bytes(1 << 20);
         if let Some(revision) = resume_compaction {
             mvcc.compact(&mut buffer, revision).unwrap();

@@ -87,6 +87,7 @@ impl Server {
                 done @ (ReadDone::History(_)
                 | ReadDone::Compaction(_)
                 | ReadDone::Count(_)
+                | ReadDone::Gain(_)
                 | ReadDone::Rows
                 | ReadDone::Log(_)),
             ) => {

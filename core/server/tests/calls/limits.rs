@@ -8,7 +8,7 @@ use crate::{
 };
 use call::{CallId, Event};
 use member::proposal::Payload;
-use messages::limits::Report;
+use messages::limits::{Report, is_recent};
 use proto::{
     Message,
     authpb::{Permission, permission::Type},
@@ -109,6 +109,45 @@ fn a_folder_has_the_limit_of_its_own_rule_or_of_the_wildcard_and_of_all_around_i
     cluster.write("DeleteRange", &delete("quorate/limits//b/"));
     let expected = [("/b/", 3000), ("/", 7000), ("/a/", 2000), ("/c/", 2000)];
     assert_eq!(uses(&mut cluster), expected.map(|(prefix, bytes)| (prefix.to_owned(), bytes)));
+}
+
+#[test]
+fn a_separate_prefix_counts_against_its_own_rule_alone() {
+    let mut cluster = Cluster::start();
+    let expect = |cluster: &mut Cluster, expected: &[(&str, u64)]| {
+        let mut found = uses(cluster);
+        found.sort();
+        assert_eq!(found.iter().map(|(prefix, bytes)| (&prefix[..], *bytes)).collect::<Vec<_>>(), expected);
+    };
+    cluster.write("Put", &rule("/*/", "3500B"));
+    ["/a/l/", "/a/k", "/a/k"].into_iter().for_each(|key| try_put(&mut cluster, key).unwrap());
+    cluster.write("Put", &rule("/*/l/", "5kB separate"));
+    expect(&mut cluster, &[("/a/", 2000), ("/a/l/", 1001)]);
+
+    let mut fill = |key| (0..).take_while(|_| try_put(&mut cluster, key).is_ok()).count();
+    assert_eq!([fill("/a/k"), fill("/a/l/"), fill("/b/l/")], [1, 3, 4]);
+
+    // A rule of its own changes the folder's limit, and the folder stays separate.
+    cluster.write("Put", &rule("/a/l/", "6kB"));
+    try_put(&mut cluster, "/a/l/").unwrap();
+    expect(&mut cluster, &[("/a/", 3000), ("/a/l/", 5005), ("/b/l/", 4004)]);
+
+    cluster.write("DeleteRange", &delete("quorate/limits//*/l/"));
+    expect(&mut cluster, &[("/a/", 8005), ("/a/l/", 5005), ("/b/", 4004)]);
+}
+
+#[test]
+fn a_refused_folder_is_reported_although_it_stores_nothing() {
+    let mut cluster = Cluster::start();
+    cluster.write("Put", &rule("/*/", "2kB"));
+    try_put(&mut cluster, "/a/k").unwrap();
+    call(&mut cluster, "root", "Put", &put("/b/k", 2000)).unwrap_err();
+    let first = report(&mut cluster).uses.remove(0);
+    assert_eq!((&first.prefix[..], first.refusals, is_recent(first.refused_age_ms)), ("\"/b/\"", 1, true));
+
+    cluster.write("Put", &rule("/b/", "3kB"));
+    let last = report(&mut cluster).uses.remove(1);
+    assert_eq!((&last.prefix[..], last.refusals, last.refused_age_ms), ("\"/b/\"", 1, None));
 }
 
 #[test]

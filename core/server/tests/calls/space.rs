@@ -375,3 +375,21 @@ fn a_leader_only_reports_its_disk_if_handing_over_is_switched_off() {
     assert!(hosts.all[0].member().consensus().is_leader());
     assert_eq!(hosts.all[0].server.upkeep().handover().reason(), Some(upkeep::Reason::FullDisk));
 }
+
+#[test]
+fn a_prefix_of_live_keys_ends_no_history() {
+    let mut hosts = found("a", Some(2));
+    let rule =
+        pb::PutRequest { key: "quorate/limits//a/".into(), value: "480kB".into(), ..Default::default() };
+    hosts.call(0, "Put", &rule);
+    (0..10).for_each(|n| put(&mut hosts, 0, &format!("/a/{n}")));
+    (0..2).for_each(|_| put(&mut hosts, 0, "/b/k"));
+    let compacted = |hosts: &mut Hosts| {
+        (0..200).for_each(|_| hosts.step());
+        hosts.all[0].member().state().mvcc().compact_revision() > 0
+    };
+    assert!(!compacted(&mut hosts));
+
+    put(&mut hosts, 0, "/a/0");
+    assert!(compacted(&mut hosts));
+}

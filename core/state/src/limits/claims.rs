@@ -1,14 +1,15 @@
 //! Examines a write before it is proposed: whether it sets or removes size limits of key prefixes, and how many bytes
 //! it may add to each prefix that has a limit.
 
-use super::{Limits, cost, parse, table::Progress};
+use super::{Limits, cost, parse};
 use crate::{
     command::{Command, Put},
     kv::KvStore,
 };
-use messages::limits::{Invalid, NEW_KEYS_PERCENT, RULES, RULES_MAX, reaches};
+use messages::limits::{Invalid, NEW_KEYS_PERCENT, Pattern, RULES, RULES_MAX, reaches};
 use mvcc::{KeyRange, KeyValueRef};
 use proto::etcdserverpb::{DeleteRangeRequest, TxnRequest, request_op::Request};
+use std::collections::BTreeSet;
 
 /// A request that changes keys.
 #[derive(Clone, Copy, Debug)]
@@ -51,9 +52,6 @@ pub struct Claim<'a> {
     pub prefix: &'a [u8],
     pub limit_bytes: u64,
     pub used_bytes: u64,
-    /// True if `used_bytes` is not known yet, because the member is still counting the prefix's rows after a restart or
-    /// a snapshot.
-    pub awaits_count: bool,
     /// True if `prefix` is a sub-prefix under a wildcard limit (such as `/tenants/*/`), and stores nothing yet.
     pub is_new_folder: bool,
     /// The bytes that the write adds to the prefix. For a transaction, the branch that adds more is assumed to run.
@@ -101,9 +99,19 @@ impl Limits {
         Write::branches(txn).into_iter().flatten().any(|write| self.may_change_rules(write))
     }
 
-    /// Fails if the write may put a key under `quorate/limits/` that is not a valid size limit, or that would exceed
-    /// the maximum number of limits.
+    /// Fails if the write may put a key under `quorate/limits/` that is not a valid size limit, or if its new rules
+    /// would together exceed the maximum number. The rules in both branches of a transaction count.
+    #[inline]
     pub fn check_rules(&self, write: Write<'_>) -> Result<(), Invalid> {
+        if self.may_change_rules(write) { self.check_new_rules(write, &mut BTreeSet::new()) } else { Ok(()) }
+    }
+
+    /// `added` collects the patterns that have no rule yet.
+    fn check_new_rules<'a>(
+        &self,
+        write: Write<'a>,
+        added: &mut BTreeSet<Pattern<'a>>,
+    ) -> Result<(), Invalid> {
         match write {
             Write::Put(put) => {
                 let Some(text) = put.key.strip_prefix(RULES) else { return Ok(()) };
@@ -111,13 +119,15 @@ impl Limits {
                     return Err(Invalid::Partial);
                 }
                 let (pattern, _) = parse(text, put.value, put.lease)?;
-                let has_room = self.table.len() < RULES_MAX || self.table.get(pattern).is_some();
-                if has_room { Ok(()) } else { Err(Invalid::TooMany) }
+                let rules = self.table.rules();
+                let is_new = rules.get(pattern).is_none() && added.insert(pattern);
+                if is_new && rules.len() + added.len() > RULES_MAX { Err(Invalid::TooMany) } else { Ok(()) }
             }
             Write::Delete(_) => Ok(()),
-            Write::Txn(txn) => {
-                Write::branches(txn).into_iter().flatten().try_for_each(|write| self.check_rules(write))
-            }
+            Write::Txn(txn) => Write::branches(txn)
+                .into_iter()
+                .flatten()
+                .try_for_each(|write| self.check_new_rules(write, added)),
         }
     }
 
@@ -148,15 +158,15 @@ impl Limits {
         };
 
         let mut bytes = None;
-        self.table.each_of_key(put.key, |prefix, rule, account| {
+        self.table.each_of_key(put.key, |found, rule| {
             let Some(limit_bytes) = rule.size.0 else { return };
-            let used_bytes = account.unwrap_or_default().used_bytes();
+            let stored = rule.used_bytes(found.folder);
+            let used_bytes = stored.unwrap_or(0);
             claims.push(Claim {
-                prefix,
+                prefix: found.prefix,
                 limit_bytes,
                 used_bytes,
-                awaits_count: !self.is_settled && rule.progress != Progress::Counted,
-                is_new_folder: account.is_none(),
+                is_new_folder: stored.is_none(),
                 bytes: *bytes.get_or_insert_with(|| {
                     cost(put.key, put.value.len())
                         + put.ignore_value.then(current_value_bytes).flatten().unwrap_or(0)

@@ -1,5 +1,5 @@
-//! The job that sums the bytes already stored under size-limited key prefixes. It runs for a new limit, and for all
-//! limits after a restart or a snapshot.
+//! The job that sums the bytes already stored under size-limited key prefixes. It runs for a new rule, and for the
+//! rules around a prefix that has become separate or has ceased to be.
 
 use super::table::Table;
 use crate::Error;

@@ -1,9 +1,10 @@
 //! Sums the bytes that a planned series of writes will add to each key prefix with a size limit. It is for command-line
 //! tools, which get the limits from a member's report.
 
-use super::{Limits, cost, table::Progress};
-use messages::limits::{Pattern, Rule, Size, Use};
+use super::{Limits, cost};
+use messages::limits::{Pattern, Rule, Use};
 use notation::unquote;
+use units::Time;
 
 #[derive(Debug)]
 pub struct Forecast(Limits);
@@ -15,7 +16,7 @@ impl Forecast {
             if let Some(text) = unquote(rule.prefix.as_bytes())
                 && let Ok(pattern) = Pattern::parse(&text)
             {
-                limits.table.set(pattern, Size(rule.limit_bytes), || Progress::Counted);
+                limits.table.set(pattern, Some(rule.setting()), false);
             }
         }
         Forecast(limits)
@@ -29,7 +30,7 @@ impl Forecast {
     /// Returns the limited prefixes that the planned writes add to, including sub-prefixes of wildcard limits. Their
     /// `used_bytes` are only the added bytes.
     pub fn finish(self) -> Vec<Use> {
-        let (mut added, _) = self.0.fullest(b"", usize::MAX);
+        let (mut added, _) = self.0.fullest(b"", usize::MAX, Time::ZERO);
         added.retain(|it| it.used_bytes > 0);
         added
     }

@@ -1,175 +1,202 @@
 //! The size limits of key prefixes (*rules*), and the bytes stored under each prefix. A wildcard rule such as
-//! `/tenants/*/` limits each matching sub-prefix (*folder*) separately.
+//! `/tenants/*/` limits each matching sub-prefix (*folder*) on its own.
 //!
-//! A wildcard rule also tracks the size of a folder that has a rule of its own, so that removing the folder's rule
-//! needs no new scan of the database.
+//! A key counts for each matching prefix, except for those that enclose its innermost *separate* prefix. A prefix is
+//! separate if any rule that matches exactly that prefix says so. So all rules that match one prefix have the same count
+//! for it. A wildcard rule also counts a folder whose limit another rule overrides, so that neither setting nor removing
+//! the folder's own rule needs a scan of the database.
 
-use super::{cost, prefixes::Prefixes};
+use super::{
+    cost,
+    patterns::{Match, Patterns},
+};
 use foldhash::HashMap;
-use messages::limits::{Pattern, RULES, Size};
+use messages::limits::{Pattern, RULES, Setting, Size};
 use mvcc::KeyValueRef;
 use std::mem;
 
-/// Under a wildcard limit such as `/tenants/*/`, the path segment that matches `*` is cut to this many bytes. Segments
-/// that are equal up to there share one limit. That bounds the length of the names in errors and metrics.
-const FOLDER_NAME_BYTES_MAX: usize = 256;
-/// The estimated bytes of memory for one size limit, or for one tracked sub-prefix of a wildcard limit, excluding its name.
+/// The estimated bytes of memory for one rule, or for one tracked folder of a wildcard rule, excluding its name.
 const ENTRY_BYTES: usize = 96;
 
-/// The progress of summing the bytes that a key prefix already stored when its size limit was set or loaded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
-    /// The database scan that sums the prefix's bytes has not started. It will find all rows written until then, so
-    /// writes are not added to the prefix's size yet.
+/// The progress of summing the rows under a rule. Until that is done, the rule is enforced with the sums that it has.
+#[derive(Debug)]
+enum Progress {
+    /// The scan of the database has not started.
     Due,
-    /// A snapshot of the database is being scanned. Until that ends, the sizes recorded for this limit hold only the
-    /// changes since the snapshot.
-    Counting,
+    /// A snapshot of the database is being scanned. These are the changes since that snapshot.
+    Counting(Box<Sums>),
     Counted,
 }
 
-/// The stored bytes and refused writes of one limited key prefix, or of one sub-prefix of a wildcard limit.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Account {
-    /// May be negative while the prefix's existing rows are still being summed ([`Progress::Counting`]), because it
-    /// then holds only the changes since that scan began.
-    bytes: i64,
-    pub refusals: u64,
+/// The bytes under one rule. A sum may be negative while it lacks the rows that existed before the rule.
+#[derive(Debug, Default)]
+struct Sums {
+    /// The bytes under a rule without a wildcard.
+    whole: i64,
+    /// The bytes of each folder of a wildcard rule that stores something, by [`Match::folder`].
+    folders: HashMap<Box<[u8]>, i64>,
+    memory_bytes: usize,
 }
 
-impl Account {
-    pub fn used_bytes(self) -> u64 {
-        self.bytes.max(0).unsigned_abs()
+impl Sums {
+    #[inline]
+    fn add(&mut self, folder: &[u8], bytes: i64) {
+        if folder.is_empty() {
+            self.whole += bytes;
+        } else if let Some(sum) = self.folders.get_mut(folder) {
+            *sum += bytes;
+            if *sum == 0 {
+                self.folders.remove(folder);
+                self.memory_bytes -= ENTRY_BYTES + folder.len();
+            }
+        } else {
+            self.folders.insert(folder.into(), bytes);
+            self.memory_bytes += ENTRY_BYTES + folder.len();
+        }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Rule {
     pub size: Size,
-    pub progress: Progress,
-    /// The stored bytes and refused writes of the prefix. Used only if the limit has no wildcard.
-    pub whole: Account,
-    /// For a wildcard limit such as `/tenants/*/`: the stored bytes and refused writes of each non-empty sub-prefix,
-    /// keyed by the path segment that matches `*`, with its final slash.
-    pub folders: Folders,
+    progress: Progress,
+    sums: Sums,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Folders {
-    pub accounts: HashMap<Box<[u8]>, Account>,
-    memory_bytes: usize,
-}
-
-impl Folders {
-    #[inline]
-    fn add(&mut self, name: &[u8], bytes: i64) {
-        let Some(account) = self.accounts.get_mut(name) else {
-            self.accounts.insert(name.into(), Account { bytes, refusals: 0 });
-            self.memory_bytes += ENTRY_BYTES + name.len();
-            return;
-        };
-
-        account.bytes += bytes;
-        if account.bytes == 0 {
-            self.accounts.remove(name);
-            self.memory_bytes -= ENTRY_BYTES + name.len();
-        }
+impl Rule {
+    pub fn is_counted(&self) -> bool {
+        matches!(self.progress, Progress::Counted)
     }
-}
 
-/// Returns the path segment that matches the `*` of a wildcard limit, with its final slash. `rest` is the part of a key
-/// after the prefix that precedes `*`. The segment is cut to [`FOLDER_NAME_BYTES_MAX`] bytes. Returns `None` if `rest`
-/// is shorter than that and has no slash.
-#[inline]
-fn folder(rest: &[u8]) -> Option<&[u8]> {
-    let slash = rest.iter().take(FOLDER_NAME_BYTES_MAX).position(|byte| *byte == b'/');
-    rest.get(..slash.map_or(FOLDER_NAME_BYTES_MAX, |at| at + 1))
+    /// Returns the bytes of one of the rule's prefixes, or `None` for a wildcard's folder that stores nothing.
+    #[inline]
+    pub fn used_bytes(&self, folder: &[u8]) -> Option<u64> {
+        let sum = if folder.is_empty() { &self.sums.whole } else { self.sums.folders.get(folder)? };
+        Some((*sum).max(0).unsigned_abs())
+    }
+
+    /// Yields the folder and the bytes of each prefix that this rule for `pattern` counts, in no particular order.
+    pub fn uses(&self, pattern: Pattern<'_>) -> impl Iterator<Item = (&[u8], u64)> {
+        let whole = pattern.tail.is_none().then_some((&b""[..], self.sums.whole));
+        let folders = self.sums.folders.iter().map(|(folder, sum)| (&**folder, *sum));
+        whole.into_iter().chain(folders).map(|(folder, sum)| (folder, sum.max(0).unsigned_abs()))
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    plain: Prefixes<Rule>,
-    /// The wildcard limits, such as `/tenants/*/`, keyed by the prefix that precedes `*/`.
-    wildcards: Prefixes<Rule>,
-    /// The estimated bytes of memory of all limits, including the sub-prefixes that the wildcard limits track.
+    rules: Patterns<Rule>,
+    /// The patterns of the separate rules.
+    separate: Patterns<()>,
+    /// The estimated bytes of memory of all rules and their folders.
     memory_bytes: usize,
+    /// True if some rule may need a scan of the database that has not started.
+    is_count_due: bool,
+}
+
+/// True if a key can begin with both prefixes, that is, if one of them is a prefix of the other.
+pub(super) fn overlap(one: &[u8], other: &[u8]) -> bool {
+    one.starts_with(other) || other.starts_with(one)
+}
+
+fn rule_bytes(pattern: Pattern<'_>) -> usize {
+    ENTRY_BYTES + pattern.base.len() + pattern.tail.map_or(0, <[u8]>::len)
 }
 
 impl Table {
     #[inline]
-    pub fn len(&self) -> usize {
-        self.plain.len() + self.wildcards.len()
+    pub fn rules(&self) -> &Patterns<Rule> {
+        &self.rules
     }
 
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.len() == 0
+        self.rules.len() == 0
     }
 
     pub fn bytes(&self) -> usize {
         self.memory_bytes
     }
 
-    fn rules_like(&mut self, pattern: Pattern<'_>) -> &mut Prefixes<Rule> {
-        if pattern.is_wildcard { &mut self.wildcards } else { &mut self.plain }
-    }
-
-    pub fn get(&self, pattern: Pattern<'_>) -> Option<&Rule> {
-        if pattern.is_wildcard { self.wildcards.get(pattern.base) } else { self.plain.get(pattern.base) }
-    }
-
-    /// Sets the size limit for `pattern`. If the limit is new, `progress` says whether the bytes already stored under
-    /// it still have to be counted.
-    pub fn set(&mut self, pattern: Pattern<'_>, size: Size, progress: impl FnOnce() -> Progress) {
-        if let Some(rule) = self.rules_like(pattern).get_mut(pattern.base) {
-            rule.size = size;
-            return;
-        }
-
-        let rule =
-            Rule { size, progress: progress(), whole: Account::default(), folders: Folders::default() };
-        self.rules_like(pattern).insert(pattern.base, rule);
-        self.memory_bytes += ENTRY_BYTES + pattern.base.len();
-    }
-
-    pub fn remove(&mut self, pattern: Pattern<'_>) {
-        if let Some(rule) = self.rules_like(pattern).remove(pattern.base) {
-            self.memory_bytes -= ENTRY_BYTES + pattern.base.len() + rule.folders.memory_bytes;
-        }
-    }
-
-    /// Yields all size limits with their prefix patterns, in no particular order.
-    pub fn rules(&self) -> impl Iterator<Item = (Pattern<'_>, &Rule)> {
-        let of_kind = |rules, is_wildcard| {
-            Prefixes::iter(rules).map(move |(base, rule)| (Pattern { base, is_wildcard }, rule))
-        };
-        of_kind(&self.plain, false).chain(of_kind(&self.wildcards, true))
-    }
-
-    /// True if `prefix` has a size limit of its own, which takes precedence over a wildcard limit that matches it.
     #[inline]
-    pub fn is_overridden(&self, prefix: &[u8]) -> bool {
-        self.plain.get(prefix).is_some()
+    pub fn is_count_due(&self) -> bool {
+        self.is_count_due
     }
 
-    /// Calls `visit` for each size limit that applies to `key`. It passes the limited prefix (for a wildcard limit, the
-    /// matching sub-prefix), the limit, and the prefix's current usage. The usage is `None` for a wildcard's sub-prefix
-    /// that stores nothing.
-    #[inline]
-    pub fn each_of_key<'k>(&self, key: &'k [u8], mut visit: impl FnMut(&'k [u8], &Rule, Option<Account>)) {
-        for (prefix, rule) in self.plain.of_key(key) {
-            visit(prefix, rule, Some(rule.whole));
+    pub fn is_separate(&self, pattern: Pattern<'_>) -> bool {
+        self.separate.get(pattern).is_some()
+    }
+
+    /// Sets or changes a rule, or removes it if `setting` is `None`. `has_rows` says whether any row may be stored under
+    /// the pattern's base. If so, the sums that the change makes wrong are counted again.
+    pub fn set(&mut self, pattern: Pattern<'_>, setting: Option<Setting>, has_rows: bool) {
+        match (setting, self.rules.get_mut(pattern)) {
+            (Some(Setting { size, .. }), Some(rule)) => rule.size = size,
+            (Some(Setting { size, .. }), None) => self.insert(pattern, size, has_rows),
+            (None, _) => {
+                if let Some(rule) = self.rules.remove(pattern) {
+                    self.memory_bytes -= rule_bytes(pattern) + rule.sums.memory_bytes;
+                }
+            }
         }
-        for (base, rule) in self.wildcards.of_key(key) {
-            let Some(name) = folder(&key[base.len()..]) else { continue };
-            let prefix = &key[..base.len() + name.len()];
-            if !self.is_overridden(prefix) {
-                visit(prefix, rule, rule.folders.accounts.get(name).copied());
+
+        match (self.is_separate(pattern), setting.is_some_and(|setting| setting.is_separate)) {
+            (false, true) => self.separate.insert(pattern, ()),
+            (true, false) => _ = self.separate.remove(pattern),
+            _ => return,
+        }
+        if has_rows {
+            for (_, rule) in self.rules.iter_mut().filter(|(other, _)| overlap(other.base, pattern.base)) {
+                rule.progress = Progress::Due;
+                self.is_count_due = true;
             }
         }
     }
 
-    /// Adds a database row's bytes to the size of every limited prefix that covers its key, or subtracts them if `sign` is -1.
+    /// Adds a rule. A rule for one folder of a wildcard starts from that folder's count.
+    fn insert(&mut self, pattern: Pattern<'_>, size: Size, has_rows: bool) {
+        let mut sums = Sums::default();
+        let mut is_counted = !has_rows;
+        if has_rows && pattern.tail.is_none() {
+            self.rules.each_of_key(pattern.base, |found, wildcard| {
+                if found.prefix == pattern.base && !is_counted {
+                    sums.whole = wildcard.used_bytes(found.folder).unwrap_or(0) as i64;
+                    is_counted = wildcard.is_counted();
+                }
+            });
+        }
+
+        let progress = if is_counted { Progress::Counted } else { Progress::Due };
+        self.rules.insert(pattern, Rule { size, progress, sums });
+        self.memory_bytes += rule_bytes(pattern);
+        self.is_count_due |= !is_counted;
+    }
+
+    /// Returns the length of the innermost separate prefix of `key`, or 0. The key counts for no shorter prefix.
+    #[inline]
+    pub fn separate_bytes(&self, key: &[u8]) -> usize {
+        if self.separate.len() == 0 { 0 } else { self.find_separate(key) }
+    }
+
+    #[inline(never)]
+    fn find_separate(&self, key: &[u8]) -> usize {
+        let mut longest = 0;
+        self.separate.each_of_key(key, |found, ()| longest = longest.max(found.prefix.len()));
+        longest
+    }
+
+    /// Calls `visit` for each prefix whose limit applies to `key`, with the rule that sets this limit.
+    #[inline]
+    pub fn each_of_key<'a, 'k>(&'a self, key: &'k [u8], mut visit: impl FnMut(Match<'k>, &'a Rule)) {
+        let shortest = self.separate_bytes(key);
+        self.rules.each_of_key(key, |found, rule| {
+            if found.prefix.len() >= shortest && !self.rules.is_overridden(found) {
+                visit(found, rule);
+            }
+        });
+    }
+
+    /// Adds a database row's bytes to every prefix that its key counts for, or subtracts them if `sign` is -1.
     pub fn add_row(&mut self, row: &[u8], sign: i64) {
         // Version 0 marks a tombstone, or the empty row that `snapshot restore --bump-revision` writes.
         if let Ok(KeyValueRef { key, value, version: 1.., .. }) = KeyValueRef::decode(row)
@@ -181,67 +208,48 @@ impl Table {
 
     #[inline]
     pub fn add(&mut self, key: &[u8], bytes: i64) {
-        self.plain.update(key, |_, rule| {
-            if rule.progress != Progress::Due {
-                rule.whole.bytes += bytes;
+        let shortest = self.separate_bytes(key);
+        self.rules.update(key, |found, rule| {
+            if found.prefix.len() < shortest {
+                return;
             }
-        });
-        self.wildcards.update(key, |base, rule| {
-            if let Some(name) = folder(&key[base.len()..]).filter(|_| rule.progress != Progress::Due) {
-                self.memory_bytes -= rule.folders.memory_bytes;
-                rule.folders.add(name, bytes);
-                self.memory_bytes += rule.folders.memory_bytes;
-            }
-        });
-    }
-
-    pub fn count_refusal(&mut self, prefix: &[u8]) {
-        if let Some(rule) = self.plain.get_mut(prefix) {
-            rule.whole.refusals += 1;
-            return;
-        }
-        self.wildcards.update(prefix, |base, rule| {
-            if let Some(account) = rule.folders.accounts.get_mut(&prefix[base.len()..]) {
-                account.refusals += 1;
+            self.memory_bytes -= rule.sums.memory_bytes;
+            rule.sums.add(found.folder, bytes);
+            self.memory_bytes += rule.sums.memory_bytes;
+            if let Progress::Counting(changes) = &mut rule.progress {
+                changes.add(found.folder, bytes);
             }
         });
     }
 
-    /// Begins counting for the limits whose stored bytes are not known yet: from now on, this table sums the changes
-    /// under them. Returns an empty table with the same limits, to which the caller adds the rows that are stored now.
+    /// Begins counting for the rules that are due: from now on, this table also records the changes under them. Returns
+    /// an empty table with those rules, to which the caller adds the rows that are stored now.
     pub fn begin_count(&mut self) -> Table {
+        self.is_count_due = false;
         let mut stored = Table::default();
-        for (rules, is_wildcard) in [(&mut self.plain, false), (&mut self.wildcards, true)] {
-            for (base, rule) in rules.iter_mut().filter(|(_, rule)| rule.progress == Progress::Due) {
-                rule.progress = Progress::Counting;
-                stored.set(Pattern { base, is_wildcard }, rule.size, || Progress::Counting);
-            }
+        for (pattern, rule) in
+            self.rules.iter_mut().filter(|(_, rule)| matches!(rule.progress, Progress::Due))
+        {
+            rule.progress = Progress::Counting(Box::default());
+            stored.insert(pattern, rule.size, false);
         }
+        self.separate.iter().for_each(|(pattern, ())| stored.separate.insert(pattern, ()));
         stored
     }
 
-    /// Completes the sizes of the prefixes that were being counted. `stored` is the table from [`Table::begin_count`],
-    /// filled with the rows that existed then. Its sums are added to the changes that this table has recorded since.
+    /// Replaces the sums of the rules that are still being counted. `stored` is the table from [`Table::begin_count`],
+    /// filled with the rows that existed then.
     pub fn end_count(&mut self, mut stored: Table) {
-        for (rules, counted) in
-            [(&mut self.plain, &mut stored.plain), (&mut self.wildcards, &mut stored.wildcards)]
-        {
-            for (base, counted) in counted.iter_mut() {
-                let Some(rule) = rules.get_mut(base).filter(|rule| rule.progress == Progress::Counting)
-                else {
-                    continue;
-                };
-                rule.progress = Progress::Counted;
-                rule.whole.bytes += counted.whole.bytes;
+        for (pattern, counted) in stored.rules.iter_mut() {
+            let Some(rule) = self.rules.get_mut(pattern) else { continue };
+            let Progress::Counting(changes) = &rule.progress else { continue };
 
-                // The database scan may have found many sub-prefixes of a wildcard limit, but few have changed
-                // meanwhile. So keep the scan's map, and add the changes to it.
-                let changes = mem::replace(&mut rule.folders, mem::take(&mut counted.folders));
-                for (name, change) in &changes.accounts {
-                    rule.folders.add(name, change.bytes);
-                }
-                self.memory_bytes = self.memory_bytes + rule.folders.memory_bytes - changes.memory_bytes;
-            }
+            // The scan may have found many folders, but few have changed meanwhile. So add the changes to the scan's map.
+            let mut sums = mem::take(&mut counted.sums);
+            sums.whole += changes.whole;
+            changes.folders.iter().for_each(|(folder, bytes)| sums.add(folder, *bytes));
+            self.memory_bytes = self.memory_bytes + sums.memory_bytes - rule.sums.memory_bytes;
+            (rule.sums, rule.progress) = (sums, Progress::Counted);
         }
     }
 }

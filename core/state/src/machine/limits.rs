@@ -3,7 +3,7 @@
 use crate::{
     ApplyChecks, State,
     auth::{Caller, Refusal},
-    limits::{Claim, Count, Limits, Write},
+    limits::{Claim, Count, Gain, GainStep, Limits, Write},
 };
 
 impl State {
@@ -20,6 +20,16 @@ impl State {
     /// one such job may run at a time.
     pub fn begin_count(&mut self) -> Count {
         self.limits.begin_count(&mut self.store.buffer)
+    }
+
+    /// Returns the job that checks whether a compaction at `revision` would give useful room to a prefix that nears its
+    /// limit, or `None` if there is no such prefix.
+    pub fn begin_gain(&self, revision: i64) -> Option<Gain> {
+        Gain::new(&self.limits, &self.store.mvcc, revision)
+    }
+
+    pub fn advance_gain(&mut self, gain: Gain) -> GainStep {
+        gain.advance(&self.limits, &self.store.mvcc, &mut self.store.buffer)
     }
 
     /// Returns the bytes that a write may add to each key prefix that has a size limit.

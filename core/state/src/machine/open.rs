@@ -75,7 +75,7 @@ impl State {
         let term = Term(meta::number(&read_tx, meta::TERM)?);
         let storage_version = read_storage_version(&read_tx)?;
 
-        let Restored { mut mvcc, leases, resume_compaction } =
+        let Restored { mut mvcc, leases, resume_compaction, value_sizes } =
             Mvcc::restore(&read_tx, rows).map_err(Error::from_mvcc)?;
         mvcc.set_row_cache_bytes(options.row_cache_bytes);
         mvcc.set_compaction_batch(options.compaction_batch_rows);
@@ -113,7 +113,7 @@ impl State {
                 .compact(&mut state.store.buffer, revision)
                 .map_err(|reject| Error::Inconsistent(format!("scheduled compaction: {reject}")))?;
         }
-        state.limits = Limits::restore(&state.store.mvcc, &state.store.buffer)?;
+        state.limits = Limits::restore(&state.store.mvcc, &state.store.buffer, &value_sizes)?;
         Ok(state)
     }
 }

@@ -8,6 +8,7 @@ mod depth;
 mod golden;
 mod lease;
 mod legacy;
+mod limits;
 mod lists;
 mod long_ranges;
 mod parse;

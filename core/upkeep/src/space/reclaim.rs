@@ -1,5 +1,5 @@
 //! `--quorate-reclaim`: the leader compacts old history while its database nears the quota, a NOSPACE alarm is active, or a
-//! key prefix nears its limit.
+//! key prefix nears its limit and would gain useful room.
 //!
 //! Revisions carry no timestamp, so every member records when it first saw them, to tell their age. A member sees a
 //! revision only after it was written, so lag and restarts can only make history look younger. A proposed compaction is
@@ -22,10 +22,10 @@ const GROWTH_PERCENT: u64 = 2;
 const PAUSE_MS: u64 = 300_000;
 /// The pause between two compactions while a NOSPACE alarm is active. It is short because writes are refused meanwhile.
 const ALARM_PAUSE_MS: u64 = 5000;
-/// How many compactions a key prefix that nears its storage limit may trigger within one history retention period.
-const PREFIX_COMPACTIONS: u64 = 5;
-/// The time between two checks for a key prefix that nears its storage limit. Each check visits every prefix that has a limit.
-const PREFIX_CHECK_MS: u64 = 1000;
+/// How many times within one history retention period the leader examines the key prefixes that near their limit.
+const PREFIX_CHECKS: u64 = 5;
+/// The time between two searches for a key prefix that nears its storage limit. Each search visits every prefix that has a limit.
+const PREFIX_SEARCH_MS: u64 = 1000;
 
 /// A record that the store had reached `revision` at the time `at`.
 #[derive(Debug)]
@@ -58,6 +58,7 @@ impl Reclaim {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+        let is_for_prefix = cx.member.take_useful_compaction();
         let state = cx.member.state();
         let quota = cx.member.settings().quota_bytes;
         let old_revision = self.sample(state.revision(), cx.now);
@@ -87,14 +88,15 @@ impl Reclaim {
                 || reaches(used, WARNING_PERCENT, quota)
                 || reaches(size, NEARLY_FULL_PERCENT, quota));
 
-        // Compaction cannot shrink a prefix that is full of live keys. So a prefix that nears its storage limit may
-        // trigger only a few compactions per retention period.
-        let prefix_pause_ms = (self.retention_ms / PREFIX_COMPACTIONS).clamp(ALARM_PAUSE_MS, PAUSE_MS);
-        let is_prefix_check_due = has_paused(prefix_pause_ms) && cx.now >= self.prefix_check_at;
-        if is_prefix_check_due {
-            self.prefix_check_at = cx.now + PREFIX_CHECK_MS;
-        }
-        if !(is_for_quota || is_prefix_check_due && state.limits().has_nearly_full_prefix()) {
+        // A compaction ends the history of every client, and cannot shrink a prefix that is full of live keys. So the
+        // member first measures what it would free. Each such check and each compaction is followed by a pause.
+        if !is_for_quota && !is_for_prefix {
+            let pause_ms = (self.retention_ms / PREFIX_CHECKS).clamp(ALARM_PAUSE_MS, PAUSE_MS);
+            if has_paused(pause_ms) && cx.now >= self.prefix_check_at {
+                let job = cx.member.measure_gain(revision);
+                self.prefix_check_at = cx.now + if job.is_some() { pause_ms } else { PREFIX_SEARCH_MS };
+                cx.jobs.reads.extend(job);
+            }
             return;
         }
 

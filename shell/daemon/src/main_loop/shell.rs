@@ -119,7 +119,7 @@ impl Shell {
         if let Some(age_ms) = server.api().compaction_refused_ms(self.clock.now()) {
             metrics.compaction_refused_age.with([]).set((age_ms / 1000) as i64);
         }
-        observe::limits(metrics, server.member());
+        observe::limits(metrics, server.member(), self.clock.now());
     }
 
     /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_at`.

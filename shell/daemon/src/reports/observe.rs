@@ -78,7 +78,7 @@ pub fn space(metrics: &Metrics, space: &upkeep::SpaceMonitor, member: &Member, n
 }
 
 /// Sets the metrics of the limits on key prefixes. This visits every limited folder, so call it only for a scrape.
-pub fn limits(metrics: &Metrics, member: &Member) {
+pub fn limits(metrics: &Metrics, member: &Member, now: Time) {
     /// Clients can create folders without end, so only this many prefixes get a series.
     const PREFIXES_MAX: usize = 20;
 
@@ -91,7 +91,7 @@ pub fn limits(metrics: &Metrics, member: &Member) {
         }
     }
 
-    let (uses, _) = limits.fullest(b"", PREFIXES_MAX);
+    let (uses, _) = limits.fullest(b"", PREFIXES_MAX, now);
     // A label is the prefix as a Go string literal, without its quotes.
     let limited =
         uses.iter().filter_map(|it| Some((&it.prefix[1..it.prefix.len() - 1], it.limit_bytes?, it)));
@@ -99,10 +99,14 @@ pub fn limits(metrics: &Metrics, member: &Member) {
     metrics.limit_bytes.remove(is_gone);
     metrics.limit_used_bytes.remove(is_gone);
     metrics.limit_refusals.remove(is_gone);
+    metrics.limit_refused_age.clear();
     for (prefix, limit_bytes, row) in limited {
         metrics.limit_bytes.with([prefix]).set(limit_bytes as i64);
         metrics.limit_used_bytes.with([prefix]).set(row.used_bytes as i64);
         raise(&metrics.limit_refusals.with([prefix]), row.refusals);
+        if let Some(age_ms) = row.refused_age_ms {
+            metrics.limit_refused_age.with([prefix]).set((age_ms / 1000) as i64);
+        }
     }
 }
 

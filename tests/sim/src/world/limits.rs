@@ -11,24 +11,31 @@ use crate::{
     schedule::{MS, SECOND},
     simulation::{Simulation, fault::effects},
 };
-use messages::limits::{REVISION_BYTES, RULES};
+use messages::limits::{REVISION_BYTES, RULES, Rule};
 use mvcc::KeyValueRef;
 use proto::{
     etcdserverpb::{self as pb, request_op},
     keys::prefix_range_end,
 };
 use state::State;
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
+use units::Time;
 
-/// The rules that stay through a run, each with its limit as a multiple of the run's unit.
-const FIXED_RULES: [(&str, u64); 4] = [("a/*/", 1), ("a/large/", 2), ("b/", 2), ("b/in", 1)];
+/// The rules that stay through a run, each with its limit as a multiple of the run's unit, and the end of its value.
+const FIXED_RULES: [(&str, u64, &str); 5] =
+    [("a/*/", 1, ""), ("a/large/", 2, ""), ("b/", 2, ""), ("b/in", 1, ""), ("a/*/locks/", 1, " separate")];
 /// The prefixes that those rules limit, each with the same multiple.
-const BOUNDED: [(&str, u64); 5] = [("a/0/", 1), ("a/1/", 1), ("a/large/", 2), ("b/", 2), ("b/in", 1)];
-/// The rules that come and go during a run, so that the members count while others write.
-const PASSING_RULES: [&str; 4] = ["a/", "b/*/", "*/", "c/"];
+const BOUNDED: [(&str, u64); 6] =
+    [("a/0/", 1), ("a/1/", 1), ("a/large/", 2), ("b/", 2), ("b/in", 1), (LOCKS, 1)];
+/// The only flooded folder that the fixed rules make separate.
+const LOCKS: &str = "a/0/locks/";
+/// The rules that come and go during a run, so that the members count while others write. Those under `c/` are separate
+/// at times.
+const PASSING_RULES: [&str; 8] = ["a/", "b/*/", "*/", "*/d/", "c/", "c/*/", "c/d/", "c/*/e/"];
 /// The folders into which the writers run away. Their keys are deleted on purpose, so they have names that the ledger of
 /// writes ignores.
-const FLOODED: [&str; 6] = ["a/0/", "a/1/", "a/large/", "b/inner/", "b/other/", "c/"];
+const FLOODED: [&str; 9] =
+    ["a/0/", LOCKS, "a/1/", "a/large/", "b/inner/", "b/other/", "c/", "c/d/", "c/d/e/"];
 /// A folder under the wildcard that stays far below its limit.
 const QUIET: &str = "a/quiet/";
 /// The most puts in one branch of a transaction.
@@ -69,26 +76,32 @@ fn rows(state: &mut State) -> Result<Vec<Row>, backend::Error> {
     Ok(rows)
 }
 
-/// Sums the rows for each prefix and folder that the rules apply to, without the product's table. `rules` has the
-/// prefix of each rule, and whether the member has counted it.
-fn recount(rows: &[Row], rules: &[(String, bool)]) -> BTreeMap<String, u64> {
-    let mut sums = BTreeMap::new();
-    for (rule, _) in rules.iter().filter(|(_, is_counted)| *is_counted) {
-        let Some(base) = rule.strip_suffix("*/") else {
-            sums.insert(
-                rule.clone(),
-                rows.iter().filter(|row| row.key.starts_with(rule.as_bytes())).map(|row| row.bytes).sum(),
-            );
-            continue;
-        };
-        for row in rows {
-            let key = String::from_utf8_lossy(&row.key);
-            let folder = key
-                .strip_prefix(base)
-                .and_then(|rest| rest.split_once('/'))
-                .map(|(name, _)| format!("{base}{name}/"));
-            if let Some(folder) = folder.filter(|folder| rules.iter().all(|(other, _)| other != folder)) {
-                *sums.entry(folder).or_default() += row.bytes;
+/// Returns the prefix of `key` that a rule matches.
+fn matched<'k>(rule: &str, key: &'k str) -> Option<&'k str> {
+    let Some((base, tail)) = rule.split_once("*/") else {
+        return key.starts_with(rule).then(|| &key[..rule.len()]);
+    };
+    let rest = key.strip_prefix(base)?.split_once('/')?.1.strip_prefix(tail)?;
+    Some(&key[..key.len() - rest.len()])
+}
+
+/// Sums the rows for each prefix and folder whose rule the member has counted, without the product's table. The prefixes
+/// of `rules` are not quoted.
+fn recount(rows: &[Row], rules: &[Rule]) -> BTreeMap<String, u64> {
+    let plain = rules.iter().filter(|rule| rule.is_counted && !rule.prefix.contains('*'));
+    let mut sums: BTreeMap<_, _> = plain.map(|rule| (rule.prefix.clone(), 0)).collect();
+    for row in rows {
+        let key = String::from_utf8_lossy(&row.key);
+        let mut matches: Vec<_> =
+            rules.iter().filter_map(|rule| Some((matched(&rule.prefix, &key)?, rule))).collect();
+        // The innermost prefix comes first, and for each prefix the rule that sets its limit.
+        matches.sort_by_key(|(prefix, rule)| (Reverse(prefix.len()), rule.prefix.find('*')));
+        for same in matches.chunk_by(|a, b| a.0 == b.0) {
+            if let (prefix, Rule { is_counted: true, .. }) = same[0] {
+                *sums.entry(prefix.to_owned()).or_default() += row.bytes;
+            }
+            if same.iter().any(|(_, rule)| rule.is_separate) {
+                break;
             }
         }
     }
@@ -146,8 +159,8 @@ impl World {
             }
 
             let leader = world.leader().ok_or("there is no leader")?;
-            for (prefix, units) in FIXED_RULES {
-                let size = (units * flood.unit_bytes).to_string().into();
+            for (prefix, units, end) in FIXED_RULES {
+                let size = format!("{}{end}", units * flood.unit_bytes).into();
                 world.send_numbered(leader, |_| Request::Put(put(rule_key(prefix), size)));
             }
             world.pass(300 * MS);
@@ -180,7 +193,7 @@ impl World {
             if self.env.draw.percent(compaction_percent) {
                 self.compact();
             }
-            if self.env.draw.percent(4) {
+            if self.env.draw.percent(10) {
                 self.change_passing_rule();
             }
             if self.env.draw.percent(20) && flood.quiet_writes.len() < 30 {
@@ -238,9 +251,12 @@ impl World {
     }
 
     fn change_passing_rule(&mut self) {
-        let key = rule_key(self.env.draw.pick::<&str>(&PASSING_RULES));
+        let prefix = *self.env.draw.pick(&PASSING_RULES);
+        let key = rule_key(prefix);
+        let value =
+            if prefix.starts_with("c/") && self.env.draw.percent(50) { "1GiB separate" } else { "1GiB" };
         let request = match self.env.draw.percent(60) {
-            true => Request::Put(put(key, "1GiB".into())),
+            true => Request::Put(put(key, value.into())),
             false => Request::DeleteRange(pb::DeleteRangeRequest { key: key.into(), ..Default::default() }),
         };
         let slot = self.any_machine();
@@ -260,11 +276,13 @@ impl World {
         let Ok(rows) = rows(state) else { return Ok(()) };
 
         let unquoted = |literal: &str| literal.trim_matches('"').to_owned();
-        let rules: Vec<_> =
-            state.limits().rules(b"").iter().map(|rule| (unquoted(&rule.prefix), rule.is_counted)).collect();
-        let (uses, _) = state.limits().fullest(b"", usize::MAX);
+        let rules = state.limits().rules(b"").into_iter();
+        let rules: Vec<_> = rules.map(|rule| Rule { prefix: unquoted(&rule.prefix), ..rule }).collect();
+        let (uses, _) = state.limits().fullest(b"", usize::MAX, Time::ZERO);
+        // A folder that stores nothing is listed if it has had a write refused.
+        let listed = uses.iter().filter(|row| row.used_bytes > 0 || row.prefix == row.rule);
         let counts: BTreeMap<String, u64> =
-            uses.iter().map(|row| (unquoted(&row.prefix), row.used_bytes)).collect();
+            listed.map(|row| (unquoted(&row.prefix), row.used_bytes)).collect();
         let expected = recount(&rows, &rules);
         if counts != expected {
             return Err(format!("m{slot} counts {counts:?}, but its rows add up to {expected:?}"));
@@ -277,6 +295,7 @@ impl World {
             let held: u64 = rows
                 .iter()
                 .filter(|row| row.is_held && row.key.starts_with(prefix.as_bytes()))
+                .filter(|row| prefix == LOCKS || !row.key.starts_with(LOCKS.as_bytes()))
                 .map(|row| row.bytes)
                 .sum();
             self.env.report.measure(Measure::LimitPercent, held * 100 / limit);

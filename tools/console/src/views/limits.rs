@@ -2,7 +2,7 @@
 
 use limit::{Limit, Listing};
 use maud::{Markup, html};
-use messages::limits::Size;
+use messages::limits::{Pattern, Size};
 use notation::si_size;
 use session::reports::Reason;
 use terminal::grouped;
@@ -64,18 +64,46 @@ fn content(listing: &Listing) -> Markup {
 }
 
 fn row(limit: &Limit) -> Markup {
-    let class = if limit.refuses_new_keys() { "bad" } else { "live" };
-    let folder = limit.prefix.0.trim_suffix(b"*/");
+    let class = if limit.refuses_new_keys() || limit.has_refused_recently() { "bad" } else { "live" };
+    // A rule whose wildcard matches no folder yet leads to the prefix before the wildcard.
+    let is_rule = limit.prefix.0 == limit.rule.0;
+    let folder =
+        Pattern::parse(&limit.prefix.0).ok().filter(|_| is_rule).map_or(&limit.prefix.0[..], |it| it.base);
     html! {
         tr {
             td.grow {
                 (key_link(&limit.prefix.0, || to_usage(folder)))
                 @if limit.refuses_new_keys() { " " (badge(Tone::Bad, "full")) }
+                @if limit.has_refused_recently() { " " (badge(Tone::Bad, "refuses writes")) }
+                @if limit.is_separate { " " span.muted { "separate" } }
             }
             td.share.optional { (bar(&[(class, limit.percent.unwrap_or(0) as f64 / 100.0)])) }
             td.number { (limit.used_bytes.map_or("–".into(), si_size)) }
             td.number { (Size(limit.limit_bytes)) }
             td.number { (grouped(limit.refusals)) }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use terminal::Raw;
+
+    #[test]
+    fn a_recent_refusal_shows_at_any_percentage() {
+        for (refused_age_ms, shows) in [(Some(1000), true), (Some(300_000), false), (None, false)] {
+            let limit = Limit {
+                prefix: Raw(b"/a/".into()),
+                rule: Raw(b"/*/".into()),
+                limit_bytes: Some(4000),
+                used_bytes: Some(3000),
+                percent: Some(75),
+                refusals: 7,
+                refused_age_ms,
+                is_separate: false,
+            };
+            assert_eq!(row(&limit).into_string().contains("refuses writes"), shows);
         }
     }
 }

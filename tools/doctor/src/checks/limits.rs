@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Size, Use};
+use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Size, Use, is_recent};
 use notation::{si_size, unquote};
-use terminal::{argument, counted, name};
+use terminal::{argument, counted, name, span};
 
 use crate::{
     report::{Finding, Report, Severity, Step, labels},
@@ -15,32 +15,36 @@ use crate::{
 /// Maximum number of prefixes that get a finding of their own.
 const PREFIXES_MAX: usize = 5;
 
-/// Returns the prefixes in the members' metrics, the fullest first. Each has its highest use on any member, and the
-/// sum of its refusals.
+/// Returns the prefixes in the members' metrics, first those that refuse writes, and then the fullest. Each has its
+/// highest use on any member, the sum of its refusals, and the age of the latest.
 fn uses(survey: &Survey) -> Vec<Use> {
     let mut uses = BTreeMap::<&str, Use>::new();
     for metrics in survey.members.iter().filter_map(Member::metrics) {
         for limit in metrics.samples("quorate_limit_bytes") {
             let prefix = limit.label("prefix");
             let value = |name| {
-                metrics.samples(name).find(|it| it.label("prefix") == prefix).map_or(0, |it| it.value as u64)
+                metrics.samples(name).find(|it| it.label("prefix") == prefix).map(|it| it.value as u64)
             };
             let row = uses
                 .entry(prefix)
                 .or_insert_with(|| Use { prefix: format!("\"{prefix}\""), ..Use::default() });
             row.limit_bytes = Some(limit.value as u64);
-            row.used_bytes = row.used_bytes.max(value("quorate_limit_used_bytes"));
-            row.refusals += value("quorate_limit_refusals_total");
+            row.used_bytes = row.used_bytes.max(value("quorate_limit_used_bytes").unwrap_or(0));
+            row.refusals += value("quorate_limit_refusals_total").unwrap_or(0);
+            let age_ms =
+                value("quorate_limit_refused_age_seconds").map(|seconds| seconds.saturating_mul(1000));
+            row.refused_age_ms = row.refused_age_ms.into_iter().chain(age_ms).min();
         }
     }
 
     let mut uses: Vec<Use> = uses.into_values().collect();
-    uses.sort_by_key(|row| std::cmp::Reverse(row.percent()));
+    uses.sort_by_key(|row| std::cmp::Reverse((is_recent(row.refused_age_ms), row.percent())));
     uses
 }
 
 pub fn fullness(survey: &Survey, shell: &Shell, report: &mut Report) {
-    for row in uses(survey).iter().filter(|row| row.reaches(NEARLY_FULL_PERCENT)).take(PREFIXES_MAX) {
+    let needs_attention = |row: &&Use| row.reaches(NEARLY_FULL_PERCENT) || is_recent(row.refused_age_ms);
+    for row in uses(survey).iter().filter(needs_attention).take(PREFIXES_MAX) {
         let prefix = unquote(row.prefix.as_bytes()).unwrap_or_default();
         let percent = row.percent().unwrap_or(0);
         let mut message = format!(
@@ -56,6 +60,9 @@ pub fn fullness(survey: &Survey, shell: &Shell, report: &mut Report) {
         if row.refusals > 0 {
             message +=
                 &format!("; the members have refused {} since their starts", counted(row.refusals, "write"));
+        }
+        if let Some(age_ms) = row.refused_age_ms {
+            message += &format!(", the last one {} ago", span(age_ms as f64 / 1000.0));
         }
 
         let command =
@@ -74,7 +81,7 @@ pub fn fullness(survey: &Survey, shell: &Shell, report: &mut Report) {
             ),
         ];
         // A limit that holds is no danger to the cluster, so it is never critical.
-        let finding = match is_full {
+        let finding = match is_full || is_recent(row.refused_age_ms) {
             true => Finding::new("limit-reached", Severity::Warning, message),
             false => Finding::new("limit-near", Severity::Warning, message),
         };

@@ -43,6 +43,20 @@ fn histogram(name: &str, labels: &str, floor: f64, [fast, slow]: [u32; 2]) -> St
 }
 
 #[test]
+fn a_prefix_is_judged_by_its_recent_refusals_too() {
+    let with_age = |seconds: u32| {
+        let mut survey = cluster(3);
+        let values =
+            [("bytes", 4000), ("used_bytes", 3000), ("refusals_total", 7), ("refused_age_seconds", seconds)];
+        let lines = values.map(|(name, value)| format!("quorate_limit_{name}{{prefix=\"/a/\"}} {value}"));
+        set_metrics(&mut survey, &[2], &lines.join("\n"));
+        survey
+    };
+    has(&expect(&with_age(20), &[("limit-reached", Warning)]), "75 % of its limit");
+    expect(&with_age(300), &[]);
+}
+
+#[test]
 fn only_an_even_size_is_a_finding() {
     [1, 3, 5].into_iter().for_each(|size| _ = expect(&cluster(size), &[]));
     expect(&cluster(2), &[("even-voters", Warning)]);

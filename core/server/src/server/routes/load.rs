@@ -35,9 +35,9 @@ pub(super) fn limits(server: &mut Server, request: &RouteRequest<'_>) -> RouteRe
         return RouteReply::Now(denial(&status));
     }
 
-    let Server { member, api, upkeep, .. } = server;
+    let Server { member, api, upkeep, now, .. } = server;
     let state = member.state();
-    let (uses, omitted) = state.limits().fullest(&scope, RULES_MAX);
+    let (uses, omitted) = state.limits().fullest(&scope, RULES_MAX, *now);
     RouteReply::Now(json(&limits::Report {
         member_id: member.settings().member_id,
         revision: state.revision(),
@@ -50,6 +50,7 @@ pub(super) fn limits(server: &mut Server, request: &RouteRequest<'_>) -> RouteRe
         compacts: member.compacts_automatically()
             || upkeep.space().reclaims()
             || state.mvcc().compact_revision() > 0,
+        knows_separate_rules: true,
     }))
 }
 
