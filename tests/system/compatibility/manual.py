@@ -29,7 +29,7 @@ must_fail() { if "$@"; then echo "this command should have failed"; exit 1; fi; 
 # A call at the start of a line, of a pipe's stage or of a substitution: the program, its leading options, and the rest.
 CALL = r"(?:^|[|(]|^ *\$ |\btimeout \d+) *(etcd|etcdctl|etcdutl|quorate)((?: --\S+ [^-\s]\S*)*)( [^|)]*|$)"
 LABELS = ("grpc_method", "grpc_code")
-# Some metrics appear only with a peer, a certificate, a limit or an alarm. A value above the quota raises the alarm.
+# Some metrics appear only with a peer, a certificate, a refusal by a limit, or an alarm. A value above the quota raises the alarm.
 SCRAPE = """
 for n in 1 2; do
     etcd --name $n --initial-cluster 1=https://127.0.0.1:2380,2=https://127.0.0.2:2380 --quota-backend-bytes 500000 \\
@@ -37,8 +37,8 @@ for n in 1 2; do
         --advertise-client-urls http://127.0.0.$n:2379 --listen-client-urls http://127.0.0.$n:2379 --initial-cluster-state auto 2>$n.log &
 done
 until etcdctl get a; do sleep 1; done
-quorate limit set b 1MiB
-head -c 1100000 /dev/zero | must_fail etcdctl put b
+quorate limit set b 1KiB
+head -c 2000 /dev/zero | must_fail etcdctl put b
 head -c 600000 /dev/zero | must_fail etcdctl put a
 until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
 quorate backup run --data-dir 1.etcd --to backups --listen-metrics 127.0.0.1:2382 2>backup.log &

@@ -13,7 +13,7 @@ use session::{
 };
 use terminal::{argument, line, name};
 
-use crate::{ROUTE, best, coverage, raw, warnings};
+use crate::{ROUTE, best, coverage, needs_separate_rules, raw, warnings};
 
 /// The pause between two rounds of questions to the members doubles within these bounds.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -60,7 +60,7 @@ fn choose_setting(
 
     let unable = answers.iter().filter(|(_, report)| !report.knows_separate_rules);
     let unable: Vec<String> = unable.map(|(member, _)| name(member)).collect();
-    if !unable.is_empty() && (setting.is_separate || pattern.tail.is_some_and(|tail| !tail.is_empty())) {
+    if !unable.is_empty() && needs_separate_rules(pattern, setting.is_separate) {
         let message = format!(
             "nothing was changed, because an earlier Quorate on {} would ignore a rule that is separate or has a * in \
              the middle; upgrade every member first",

@@ -5,7 +5,7 @@ use notation::si_size;
 use session::reports::{Reason, Unseen};
 use terminal::{counted, line, name};
 
-use crate::{best, raw};
+use crate::{best, needs_separate_rules, raw};
 
 /// The bytes of the database file to allow for each counted byte. They cover partly filled pages, tombstones, and the
 /// writes by which a prefix may exceed its limit.
@@ -30,7 +30,17 @@ pub fn of_members(answers: &[(String, Report)], unseen: &[Unseen]) -> Vec<String
             name(member)
         )
     });
-    silent.chain(crowded).collect()
+    let is_new_kind = |rule: &Rule| {
+        Pattern::parse(&raw(&rule.prefix).0).is_ok_and(|it| needs_separate_rules(it, rule.is_separate))
+    };
+    let has_new_kind = best(answers).is_some_and(|report| report.rules.iter().any(is_new_kind));
+    let outdated = answers.iter().filter(|(_, report)| has_new_kind && !report.knows_separate_rules).map(|(member, _)| {
+        format!(
+            "{} runs an earlier Quorate, and ignores the rules that are separate or have a * in the middle. Upgrade it.",
+            name(member)
+        )
+    });
+    silent.chain(crowded).chain(outdated).collect()
 }
 
 /// Checks the cluster after `rule` has been set. `rule` is its prefix as the reports quote it.
@@ -182,6 +192,19 @@ mod tests {
             report(&[("/a/", Some(6000), 0), ("/a/b/", Some(3000), 0), ("/a/c/", Some(500), 0)]);
         answers[0].1.uses[1].is_separate = true;
         assert_eq!(sum_of_limits(&answers[0].1), 9000);
+    }
+
+    #[test]
+    fn a_member_that_ignores_a_stored_rule_is_named() {
+        let with_rule = |is_separate| {
+            let rules = vec![Rule { prefix: notation::quote(b"/a/"), is_separate, ..Rule::default() }];
+            let new = Report { rules, knows_separate_rules: true, ..Report::default() };
+            of_members(&[("new".into(), new), ("old".into(), Report::default())], &[])
+        };
+        assert_eq!(with_rule(false), [""; 0]);
+        assert!(
+            matches!(&with_rule(true)[..], [warning] if warning.starts_with("old runs an earlier Quorate"))
+        );
     }
 
     #[test]
