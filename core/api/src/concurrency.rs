@@ -35,7 +35,7 @@ use std::collections::BTreeMap;
 const LEASE_TTL_S: i64 = 60;
 
 /// The memory of a call that waits, beside its stream and its request: its state, and its watcher.
-const RUN_BYTES: usize = 2048;
+const RUN_BYTES: usize = 3072;
 /// A call that waits keeps its name in its request, its key, its prefix and its watcher.
 const REQUEST_COPIES: usize = 4;
 
@@ -100,6 +100,8 @@ impl Concurrency {
         keys: &mut KeySpace<'_>,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
+        // The request is a slice of a network buffer, which a call that waits would keep in memory.
+        call.body = Bytes::copy_from_slice(&call.body);
         let bytes = RUN_BYTES + REQUEST_COPIES * call.body.len();
         let mut recipe = match rpc {
             Rpc::Lock | Rpc::Unlock => lock::recipe(rpc, &mut call)?,

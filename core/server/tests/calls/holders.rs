@@ -192,7 +192,7 @@ fn the_open_calls_of_a_user_or_of_all_strangers_are_refused_alone() {
         (None, Rpc::Watch, 6500, 6144),
         (Some("greedy"), Rpc::HealthWatch, 6500, 6144),
         (Some("greedy"), Rpc::LeaseKeepAlive, 6500, 6144),
-        (Some("greedy"), Rpc::Lock, 100, 75),
+        (Some("greedy"), Rpc::Lock, 100, 74),
     ] {
         let mut links = start_with_users();
         let calls = match rpc {
