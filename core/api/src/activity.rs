@@ -132,7 +132,7 @@ impl Activity {
             }
             Event::Message { id, body } => {
                 let counts = Counts { calls: 1, bytes_in: body.len() as u64, ..Counts::default() };
-                self.on_message(*id, counts, || subject::watched_key(body), tokens);
+                self.on_message(*id, counts, || (subject::watched_key(body), false), tokens);
             }
             Event::Closed { id } => self.end(*id, 0, tokens, now),
             Event::Connected { connection, peer } => {
@@ -159,11 +159,16 @@ impl Activity {
             batch.each(|id, part, message| match part {
                 ResponsePart::Chunk { remaining: 1.., len, .. } | ResponsePart::Message { len } => {
                     let counts = Counts { bytes_out: *len as u64, ..Counts::default() };
-                    self.on_message(id, counts, || subject::event_key(message), tokens);
+                    self.on_message(
+                        id,
+                        counts,
+                        || (subject::event_key(message), subject::is_refused_watcher(message)),
+                        tokens,
+                    );
                 }
                 ResponsePart::Shared(events) => {
                     let counts = Counts { bytes_out: events.len() as u64, ..Counts::default() };
-                    self.on_message(id, counts, || subject::event_key(events), tokens);
+                    self.on_message(id, counts, || (subject::event_key(events), false), tokens);
                 }
                 ResponsePart::Fail(status) => {
                     self.on_failure(id, status, tokens, now);
@@ -212,14 +217,14 @@ impl Activity {
         }
     }
 
-    /// Counts one message or chunk of a call that stays open. If the call is a watch stream, `key` extracts the
-    /// message's key.
+    /// Counts one message or chunk of a call that stays open. If the call is a watch stream, `read` extracts the
+    /// message's key, and whether it refuses a watcher.
     #[inline]
     fn on_message<'a>(
         &mut self,
         id: CallId,
         counts: Counts,
-        key: impl FnOnce() -> &'a [u8],
+        read: impl FnOnce() -> (&'a [u8], bool),
         tokens: &Tokens,
     ) {
         let is_small = counts.bytes_in < LARGE_BYTES as u64 && counts.bytes_out < LARGE_PART_BYTES;
@@ -228,8 +233,8 @@ impl Activity {
         };
         let Some(call) = self.calls.get_mut(&id) else { return };
 
-        let key = if call.rpc == Rpc::Watch { Some(key()) } else { None };
-        call.pending += counts.times(weight);
+        let (key, is_refusal) = (call.rpc == Rpc::Watch).then(read).unzip();
+        call.pending += Counts { refused: (is_refusal == Some(true)).into(), ..counts }.times(weight);
         self.window.add(call, key, tokens);
     }
 
@@ -274,20 +279,12 @@ impl Activity {
             held.entry(client.clone()).or_default().connections += 1;
         }
 
-        // A user's leases and tokens belong to no address, so they join the user's first row.
-        let row_of = |user: Arc<str>, held: &BTreeMap<Client, Held>| {
-            let first = Client { user: Some(user), address: None };
-            let found = held.range(&first..).next().filter(|(client, _)| client.user == first.user);
-            found.map_or_else(|| first.clone(), |(client, _)| client.clone())
-        };
         for (holder, leases) in holders.of_leases() {
             let address = holder.address().map(|address| address.ip().to_canonical());
-            let client = holder.user().map_or(Client { user: None, address }, |user| row_of(user, &held));
-            held.entry(client).or_default().leases += leases;
+            held.entry(Client { user: holder.user(), address }).or_default().leases += leases;
         }
         for (user, count) in tokens.holders() {
-            let client = row_of(user.clone(), &held);
-            held.entry(client).or_default().tokens += count;
+            held.entry(Client { user: Some(user.clone()), address: None }).or_default().tokens += count;
         }
 
         let mut held = Vec::from_iter(held);

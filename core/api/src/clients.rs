@@ -6,6 +6,9 @@ use call::{Metadata, Status};
 /// Maximum number of versions that get their own counters. A limit is needed because clients can send any string.
 const VERSIONS_MAX: usize = 64;
 
+/// A longer version counts as none, since each is kept for good.
+const VERSION_BYTES_MAX: usize = 64;
+
 /// The label of calls that announce no version.
 const UNKNOWN: &str = "unknown";
 /// The metrics label shared by all client API versions that appear after [`VERSIONS_MAX`] different ones have been seen.
@@ -54,6 +57,10 @@ impl Clients {
         let Ok(version) = std::str::from_utf8(version) else {
             return Err(status::new(status::INVALID_ARGUMENT, "etcdserver: invalid client api version"));
         };
+
+        if version.len() > VERSION_BYTES_MAX {
+            return Ok(0);
+        }
 
         // The list is full. Count the call in its last element, which is labeled "other".
         if self.0.len() > VERSIONS_MAX {

@@ -2,13 +2,17 @@
 //!
 //! Each member counts only what its own clients have asked it for. Leases are replicated, so those from other members, and
 //! from before a restart, fill the share without a holder.
+//!
+//! Leases can also overfill their share without this member's consent: a Go member grants them, or their keys are deleted.
+//! That must not stop every client. So the last part of the share, the *margin*, is filled only by this member's own grants.
+//! There, an anonymous client's holder is its host, so that one host's fresh connections leave room for the other hosts.
 
 use crate::status;
 use call::{Budget, CallId, GRPC_STREAM_BYTES, JSON_STREAM_BYTES, Metadata, Status};
 use member::Member;
 use messages::top::ClientName;
 use shares::{Hold, Share};
-use std::{net::SocketAddr, sync::Arc};
+use std::{mem, net::SocketAddr, sync::Arc};
 use units::Time;
 
 /// The memory of a lease without keys on the leader, with a part of its holder's account.
@@ -17,9 +21,8 @@ const LEASE_BYTES: usize = 320;
 const QUOTA_DIVISOR: u64 = 16;
 /// There is room for this many leases without keys, however small the memory and the quota are.
 const LEASES_MIN: usize = 4096;
-/// Leases that were stored before the member's start leave at least 1/`FREE_AT_START_DIVISOR` of their share free. Go etcd
-/// may have granted more than fit, and that must not stop every client.
-const FREE_AT_START_DIVISOR: usize = 16;
+/// The margin is 1/`MARGIN_DIVISOR` of the share of leases.
+const MARGIN_DIVISOR: usize = 16;
 
 /// A refusal is logged at most once in this many milliseconds for each kind, since a client may retry without a pause.
 const LOG_INTERVAL_MS: u64 = 10_000;
@@ -36,6 +39,10 @@ pub enum Holder {
 }
 
 impl Holder {
+    fn into_host(self) -> Holder {
+        self.address().map_or(self, |address| Holder::Address(SocketAddr::new(address.ip(), 0)))
+    }
+
     pub fn user(&self) -> Option<Arc<str>> {
         if let Holder::User(name) = self { Some(name.clone()) } else { None }
     }
@@ -92,6 +99,8 @@ pub struct Holders {
     watchers: Share<Holder>,
     /// In leases without keys. It is created at the first grant, since its size depends on the member's quota.
     leases: Option<Share<Holder>>,
+    /// The leases that were granted from the margin, and are not in `leases`. Only its accounts are used.
+    margin: Share<Holder>,
     /// The sum of all [`Granting`].
     grants: Share<()>,
     next_log_at: [Time; 3],
@@ -103,6 +112,7 @@ impl Holders {
             streams: Share::new(budget.shares().streams),
             watchers: Share::new(budget.shares().watchers),
             leases: None,
+            margin: Share::new(usize::MAX),
             grants: Share::new(usize::MAX),
             next_log_at: [Time::ZERO; 3],
         }
@@ -113,9 +123,9 @@ impl Holders {
         self.watchers.open(holder)
     }
 
-    /// Yields the holders of leases without keys, in a random order, each with its number of them.
+    /// Yields the holders of leases without keys, in a random order, with numbers of them. A holder may come twice.
     pub fn of_leases(&self) -> impl Iterator<Item = (&Holder, usize)> {
-        self.leases.iter().flat_map(Share::holders)
+        self.leases.iter().chain([&self.margin]).flat_map(Share::holders)
     }
 
     pub fn refusals(&self, tokens: u64) -> Refusals {
@@ -152,18 +162,14 @@ impl Holders {
     /// Admits a call that stays open. `bytes` is its memory beside that of its stream.
     pub fn admit_lasting(
         &mut self,
-        mut holder: Holder,
+        holder: Holder,
         id: CallId,
         metadata: &Metadata,
         bytes: usize,
         now: Time,
     ) -> Result<Lasting, Status> {
         // Over HTTP/1.1, each of the gateway's streams needs a connection of its own, so its host stands in for that.
-        if let Holder::Address(address) = &mut holder
-            && id.is_json()
-        {
-            address.set_port(0);
-        }
+        let holder = if id.is_json() { holder.into_host() } else { holder };
 
         let stream_bytes = if id.is_json() { JSON_STREAM_BYTES } else { GRPC_STREAM_BYTES };
         match self.streams.take(&holder, stream_bytes + metadata.headers.bytes() + bytes) {
@@ -200,9 +206,18 @@ impl Holders {
         now: Time,
     ) -> Result<Granting, Status> {
         let leases = self.leases.get_or_insert_with(|| Share::new(leases_max(budget, member)));
-        let stored = member.state().leases().surplus(leases.size() - leases.size() / FREE_AT_START_DIVISOR);
+        let before_margin = leases.size() - leases.size() / MARGIN_DIVISOR;
+        let stored = member.state().leases().empty_count() + self.grants.used();
         let (mut hold, weight) = (leases.open(holder), member.state().members().len().max(1));
-        if !leases.admits(&hold, weight, stored + self.grants.used()) {
+
+        let is_admitted = if stored < before_margin {
+            leases.admits(&hold, weight, stored)
+        } else {
+            let earlier = mem::replace(&mut hold, self.margin.open(&holder.clone().into_host()));
+            leases
+                .admits_sum(before_margin + self.margin.used() + weight, earlier.own() + hold.own() + weight)
+        };
+        if !is_admitted {
             return Err(self.refuse(Kind::Leases, holder, now));
         }
 

@@ -216,11 +216,11 @@ impl Ranges {
         Ok(())
     }
 
-    /// Queues a stream for its next message. The rows that sorted streams keep meanwhile may take half of the budget.
+    /// Queues a stream for its next message. The long keys and sorted rows that streams keep meanwhile may take half of the budget.
     fn queue_stream(&mut self, id: CallId, stream: Box<RangeStream>, env: &mut Env<'_>) {
-        let charge = env.budget.charge_for(Purpose::Windows, stream.sorted_bytes());
+        let charge = env.budget.charge_for(Purpose::Windows, stream.kept_bytes());
         let (bytes, bytes_max) = (env.budget.used_for(Purpose::Windows), env.budget.limit() / 2);
-        if charge.bytes() > 0 && bytes > bytes_max {
+        if charge.bytes() > call::GRPC_STREAM_BYTES && bytes > bytes_max {
             env.fail(id, &status::response_exceeds_memory(bytes, bytes_max, true));
             return;
         }

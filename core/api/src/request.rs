@@ -19,8 +19,9 @@ impl Call {
         M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable(&error))
     }
 
-    /// Like [`Call::decode`], but fails with the error text that Go uses for server-streaming methods.
+    /// Like [`Call::decode`], but fails with the error text that Go uses for server-streaming methods. It decodes a copy,
+    /// because the body is a slice of a network buffer, which a stream would keep in memory.
     pub fn decode_for_stream<M: Message + Default>(&mut self) -> Result<M, Status> {
-        M::decode(mem::take(&mut self.body)).map_err(|error| status::undecodable_in_stream(&error))
+        M::decode(&mem::take(&mut self.body)[..]).map_err(|error| status::undecodable_in_stream(&error))
     }
 }

@@ -46,7 +46,7 @@ impl Shares {
             connections: memory / 2,
             streams: clients,
             watchers,
-            leases: memory / 16,
+            leases: (memory / 16).max(clients / 4),
             tokens: clients / 4,
         }
     }

@@ -75,7 +75,7 @@ pub struct Row<N> {
 pub struct ClientName {
     /// `None` for an anonymous client.
     pub user: Option<String>,
-    /// The client's IP address; `None` on a Unix socket, and for a user that has only leases and tokens.
+    /// The client's IP address; `None` on a Unix socket, and for a user's leases and tokens.
     pub address: Option<IpAddr>,
 }
 

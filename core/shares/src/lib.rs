@@ -58,6 +58,10 @@ impl Hold {
         self.amount = amount;
     }
 
+    pub fn amount(&self) -> usize {
+        self.amount
+    }
+
     /// The sum of all amounts of this value's holder.
     #[inline]
     pub fn own(&self) -> usize {
@@ -99,7 +103,7 @@ impl<K: Hash + Eq> Share<K> {
         self.used.load(Relaxed)
     }
 
-    /// How often [`Share::admits`] was false.
+    /// How often the rule has refused.
     pub fn refusals(&self) -> u64 {
         self.refusals
     }
@@ -133,7 +137,13 @@ impl<K: Hash + Eq> Share<K> {
     /// True if the holder of `hold` may have `amount` more. `used` is [`Share::used`], plus whatever has no known holder.
     #[inline]
     pub fn admits(&mut self, hold: &Hold, amount: usize, used: usize) -> bool {
-        let is_admitted = admits(self.size, used + amount, hold.own() + amount);
+        self.admits_sum(used + amount, hold.own() + amount)
+    }
+
+    /// Applies [`admits`] to this share, and counts a refusal.
+    #[inline]
+    pub fn admits_sum(&mut self, used: usize, own: usize) -> bool {
+        let is_admitted = admits(self.size, used, own);
         self.refusals += u64::from(!is_admitted);
         is_admitted
     }

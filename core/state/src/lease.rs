@@ -73,10 +73,6 @@ pub struct Leases {
     ttl_min_s: i64,
     /// The number of leases that have keys.
     keyed: usize,
-    /// The highest value of `keyed`, but at most the number of leases since then.
-    keyed_peak: usize,
-    /// The number of leases without keys that were loaded, but at most the lowest [`Leases::surplus`] since then.
-    inherited: usize,
 }
 
 impl Leases {
@@ -96,7 +92,6 @@ impl Leases {
         for (key, id) in attachments {
             leases.attach(&key, id);
         }
-        leases.inherited = leases.len() - leases.keyed;
         Ok(leases)
     }
 
@@ -117,14 +112,10 @@ impl Leases {
         self.by_id.is_empty()
     }
 
-    /// The number of leases that count against the share of leases without keys. It counts at most `inherited_max` of those
-    /// that were loaded from the database.
-    ///
-    /// Leases whose keys are deleted together need no more memory than before, and must not stop everyone's grants. So only
-    /// the leases beyond the most that have had keys at one time count.
+    /// The number of leases without keys.
     #[inline]
-    pub fn surplus(&self, inherited_max: usize) -> usize {
-        self.len() - self.keyed_peak - self.inherited.saturating_sub(inherited_max)
+    pub fn empty_count(&self) -> usize {
+        self.len() - self.keyed
     }
 
     /// Gives a lease its holder, for whom it counts as 1 whenever it has no keys. This changes no replicated state.
@@ -133,11 +124,6 @@ impl Leases {
             lease.hold = Some(hold);
             lease.update_hold();
         }
-    }
-
-    fn update_peak(&mut self) {
-        self.keyed_peak = self.keyed_peak.clamp(self.keyed, self.len());
-        self.inherited = self.inherited.min(self.len() - self.keyed_peak);
     }
 
     /// All leases, in ascending order of ID.
@@ -167,7 +153,6 @@ impl Leases {
             self.by_key.remove(key);
         }
         self.keyed -= usize::from(!lease.keys.is_empty());
-        self.update_peak();
         buffer.delete(Bucket::Lease, rows::be64(id as u64));
         Ok(lease.keys)
     }
@@ -197,7 +182,6 @@ impl Leases {
         if lease.keys.len() == 1 {
             lease.update_hold();
             self.keyed += 1;
-            self.update_peak();
         }
         true
     }
@@ -217,25 +201,5 @@ impl Leases {
                 self.keyed -= 1;
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn too_many_stored_leases_count_in_part_until_they_end() {
-        let by_id = (1..=100).map(|id| (id, Lease::new(id, 5, 0))).collect();
-        let mut leases = Leases { by_id, inherited: 100, ..Leases::default() };
-        assert_eq!([leases.surplus(200), leases.surplus(30)], [100, 30]);
-
-        leases.by_id.insert(101, Lease::new(101, 5, 0));
-        assert_eq!(leases.surplus(30), 31);
-
-        leases.by_id.retain(|id, _| *id <= 20);
-        leases.update_peak();
-        leases.by_id.extend((21..=100).map(|id| (id, Lease::new(id, 5, 0))));
-        assert_eq!(leases.surplus(30), 100, "new leases count in full");
     }
 }

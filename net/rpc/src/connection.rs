@@ -65,7 +65,8 @@ pub(crate) struct Connection {
     peer: Option<SocketAddr>,
     protocols: Protocols,
     listener_tag: u8,
-    _hold: Option<shares::Hold>,
+    /// Counts the connection's memory for its host, with the amount that it had when it was accepted.
+    hold: Option<(usize, shares::Hold)>,
     /// Input that does not yet form a complete frame or request.
     tail: BytesMut,
     /// Start of the current timeout: when the connection was accepted, was last seen between two HTTP/1.1 requests,
@@ -112,7 +113,7 @@ impl Connection {
             peer,
             protocols,
             listener_tag,
-            _hold: hold,
+            hold: hold.map(|hold| (hold.amount(), hold)),
             tail: BytesMut::new(),
             since: now,
         }
@@ -126,6 +127,15 @@ impl Connection {
     pub(crate) fn update_holdings(&mut self, events: &mut Vec<Event>) {
         let change = self.holdings.update(self.tail.len() + self.incomplete_bytes(), self.unsent());
         self.report_congestion(change, events);
+    }
+
+    /// Counts the memory that is too small for the budget to see, but that each connection can keep.
+    fn update_hold(&mut self) {
+        let session = if let Protocol::Grpc(session) = &self.protocol { session.kept_bytes() } else { 0 };
+        let input = (self.tail.len() + self.incomplete_bytes()) % call::CHARGE_STEP_BYTES;
+        if let Some((accepted_bytes, hold)) = &mut self.hold {
+            hold.set(*accepted_bytes + session + input);
+        }
     }
 
     /// Call this when the connection closes.
@@ -309,6 +319,10 @@ impl Connection {
         if exchange.buffered_bytes() > SMALL_BODY_BYTES && cx.limits.budget.remaining() == 0 {
             progress = exchange.refuse(503, &mut self.out);
         }
+        // An idle connection must not keep the buffer of its largest request.
+        if self.tail.is_empty() {
+            self.tail = BytesMut::new();
+        }
 
         match progress {
             Progress::Wait if exchange.in_body() && !was_in_body => self.since = cx.now,
@@ -422,6 +436,7 @@ impl Connection {
     pub(crate) fn tick(&mut self, cx: &mut Context) -> Disposition {
         let now = cx.now;
         self.holdings.on_sweep();
+        self.update_hold();
 
         // The rest of a message may be in the input that the server has not read.
         if let Protocol::Grpc(session) = &mut self.protocol

@@ -8,9 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The measured memory of an idle HTTP/2 connection, rounded up.
-const PLAIN_BYTES: usize = 4 << 10;
-const TLS_BYTES: usize = 12 << 10;
+/// The measured memory of an idle HTTP/2 connection, with the kernel's socket, which a container is charged for.
+const PLAIN_BYTES: usize = 7 << 10;
+const TLS_BYTES: usize = 15 << 10;
 /// The minimum interval between warnings about refused connections.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -202,6 +202,16 @@ groups:
         annotations:
           summary: On {{ $labels.instance }}, {{ $labels.work }} wait for memory over 10 % of the time.
           runbook_url: docs/tuning.md#when-memory-is-short
+      - alert: EtcdClientHoldsTooMuch
+        expr: >-
+          increase(quorate_client_memory_refused_connections_total{job="etcd"}[10m]) > 0
+          or increase(quorate_client_memory_refused_streams_total{job="etcd"}[10m]) > 0
+          or increase(quorate_client_memory_refused_watchers_total{job="etcd"}[10m]) > 0
+          or increase(quorate_client_memory_refused_leases_total{job="etcd"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} has refused connections, streams, watchers or leases for lack of memory.
+          runbook_url: docs/tuning.md#what-a-client-can-hold
       - alert: EtcdClientsEvicted
         expr: increase(quorate_client_memory_evictions_total{job="etcd"}[10m]) > 0
         labels: {severity: warning}

@@ -298,6 +298,20 @@ tests:
             exp_annotations: {summary: "Member a is short of memory, and has closed connections with unread responses."}
       - {eval_time: 40m, alertname: EtcdClientsEvicted, exp_alerts: []}
 
+  - name: a client is refused leases for a while
+    interval: 1m
+    input_series:
+      - {series: 'quorate_client_memory_refused_watchers_total{job="etcd", instance="a"}', values: 3x40}
+      - {series: 'quorate_client_memory_refused_leases_total{job="etcd", instance="a"}', values: 0x24 9x15}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EtcdClientHoldsTooMuch, exp_alerts: []}
+      - eval_time: 30m
+        alertname: EtcdClientHoldsTooMuch
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a has refused connections, streams, watchers or leases for lack of memory."}
+      - {eval_time: 40m, alertname: EtcdClientHoldsTooMuch, exp_alerts: []}
+
   - name: the keys of two members differ until a repair
     interval: 1m
     input_series:

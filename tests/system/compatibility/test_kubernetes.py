@@ -39,8 +39,8 @@ RETENTION_SECONDS = 60
 FLOODED_NAMESPACE = "/api/v1/namespaces/flooded"
 LEADER_LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager"
 OWN_ENDPOINTS = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
-# An API server announces no loopback address. This one is reserved for documentation, and nothing connects to it.
-ADDRESS = "192.0.2.1"
+# An API server announces no loopback address. These are reserved for documentation, and nothing connects to them.
+ADDRESS, NEW_ADDRESS = "192.0.2.1", "192.0.2.2"
 # The deletion of a Pod on a node, or of an object with a finalizer, begins with an update.
 FLOODS = {
     OBJECTS: {},
@@ -180,7 +180,10 @@ def test_full_tenant(host, programs):
     host.run(quorate, "limit", "set", "/tenants/*/", LIMIT_BYTES)
     # These are the manual's sizes for one API server and one leader.
     host.run(quorate, "limit", "set", "/tenants/*/registry/leases/", "144KiB", "--separate")
-    host.run(quorate, "limit", "set", "/tenants/*/registry/masterleases/", "12KiB", "--separate")
+    for prefix in ["masterleases/", "peerserverleases/"]:
+        host.run(quorate, "limit", "set", f"/tenants/*/registry/{prefix}", "12KiB", "--separate")
+    for prefix in ["services/endpoints", "endpointslices"]:
+        host.run(quorate, "limit", "set", f"/tenants/*/registry/{prefix}/default/kubernetes", "1MiB", "--separate")
 
     def limits() -> dict[str, dict]:
         return {row["prefix"]["text"]: row for row in json.loads(host.run(quorate, "limit", "list", "-w", "json").stdout)["limits"]}
@@ -188,15 +191,15 @@ def test_full_tenant(host, programs):
     def leader() -> str | None:
         return (plane.get(LEADER_LEASE) or {}).get("spec", {}).get("holderIdentity")
 
-    def is_announced() -> bool:
-        return ADDRESS in json.dumps(plane.get(OWN_ENDPOINTS))
+    def is_announced(address: str) -> bool:
+        return address in json.dumps(plane.get(OWN_ENDPOINTS))
 
     flags = [f"--etcd-prefix={TENANT}registry", "--endpoint-reconciler-type=lease", f"--advertise-address={ADDRESS}"]
     plane = ApiServer(host.directory, members, *flags)
     plane.start_controllers("--leader-elect=true")
     first_leader = until("the controller manager is elected", leader)
     plane.put("/api/v1/namespaces", "POST", {"metadata": {"name": "flooded"}})
-    until("the controllers run", lambda: plane.get(f"{FLOODED_NAMESPACE}/serviceaccounts/default") and is_announced())
+    until("the controllers run", lambda: plane.get(f"{FLOODED_NAMESPACE}/serviceaccounts/default") and is_announced(ADDRESS))
 
     # New objects fill 90 % of the limit, and updates fill the rest.
     plane.put(OBJECTS, "POST", {"metadata": {"name": "churn"}})
@@ -206,14 +209,13 @@ def test_full_tenant(host, programs):
             pass
     assert limits()[TENANT]["percent"] >= 99
 
-    # The old API server's key has expired, so the new one must create it again.
+    # The old API server's key has expired, and the new one has another address.
     plane.end()
     master_leases = f"{TENANT}registry/masterleases/"
     members.ctl("del", "--prefix", master_leases)
-    plane.restart(*flags)
+    plane.restart(*flags, f"--advertise-address={NEW_ADDRESS}")
     plane.start_controllers("--leader-elect=true")
-    until("the API server has its lease", lambda: ADDRESS in members.ctl("get", "--prefix", "--keys-only", master_leases).stdout)
-    assert is_announced()
+    until("the new API server is announced", lambda: is_announced(NEW_ADDRESS))
     second_leader = until("the new controller manager is elected", lambda: leader() != first_leader and leader())
     assert limits()[TENANT]["percent"] >= 90
 
@@ -228,8 +230,8 @@ def test_full_tenant(host, programs):
     plane.open(OBJECTS, "POST", {"metadata": {"name": "afterwards"}}).close()
 
     assert all(process.poll() is None for process in plane.processes)
-    assert leader() == second_leader and is_announced()
-    assert [row["refusals"] for row in limits().values() if row["is_separate"]] == [0, 0]
+    assert leader() == second_leader and is_announced(NEW_ADDRESS)
+    assert [row["refusals"] for row in limits().values() if row["is_separate"]] == [0] * 5
 
 
 def range_streams(members: Members, metric: str, label: str = "") -> float:

@@ -14,6 +14,10 @@ use crate::raw;
 pub fn stored(pattern: Pattern<'_>, uses: &[&Use], report: &Report) -> Option<String> {
     let is_complete = report.omitted == 0;
     let Some(largest) = uses.iter().filter(|row| row.used_bytes > 0).max_by_key(|row| row.used_bytes) else {
+        let is_matched = |row: &Use| pattern.prefix_of(&raw(&row.prefix).0).is_some() && row.used_bytes > 0;
+        if report.uses.iter().any(is_matched) {
+            return Some("The keys that it matches now have other rules.".into());
+        }
         return (is_complete || !uses.is_empty()).then(|| "It covers no key yet.".into());
     };
 

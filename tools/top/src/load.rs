@@ -130,7 +130,16 @@ impl Holder {
             }
         }
 
-        let mut rows: Vec<_> = sums.into_iter().map(|(name, sum)| Holder { name, ..sum }).collect();
+        // A user's leases and tokens have no address, so they come first. They join that user's next row, if there is one.
+        let mut rows: Vec<Holder> = Vec::new();
+        for (name, mut sum) in sums {
+            let user = name.as_ref().and_then(|name| name.user.clone());
+            let without_address = user.map(|user| ClientName { user: Some(user), address: None });
+            if let Some(earlier) = rows.pop_if(|row| row.name.is_some() && row.name == without_address) {
+                sum.add(&earlier);
+            }
+            rows.push(Holder { name, ..sum });
+        }
         rows.sort_by_key(|row| (row.name.is_none(), Reverse(row.weight())));
         rows
     }
@@ -284,6 +293,18 @@ fn cut<N>(rows: &mut Vec<Named<N>>, limit: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_user_has_one_row_and_its_tokens_count_once() {
+        let holder =
+            |address, held| messages::top::Holder { client: ClientName::new(Some("shop"), address), held };
+        let stored = holder(None, Held { leases: 2, tokens: 5, ..Held::default() });
+        let open = holder(Some([10, 0, 0, 1].into()), Held { connections: 1, ..Held::default() });
+        let reports =
+            [vec![stored.clone()], vec![stored, open]].map(|holders| Report { holders, ..Report::default() });
+        let rows = Vec::from_iter(Holder::sum(reports.iter()).into_iter().map(|row| row.held));
+        assert_eq!(rows, [Held { leases: 4, tokens: 5, connections: 1, ..Held::default() }]);
+    }
 
     #[test]
     fn members_with_different_spans_add_up() {

@@ -44,6 +44,13 @@ pub fn event_key(response: &[u8]) -> &[u8] {
     fields::bytes(response, &[11, 2, 1]).unwrap_or_default()
 }
 
+/// True for a watch response that has a `cancel_reason`. That field precedes the events, which need not be walked.
+pub fn is_refused_watcher(response: &[u8]) -> bool {
+    const CANCEL_REASON: u32 = 6;
+    fields::all(response).map(|(number, _)| number).find(|number| *number >= CANCEL_REASON)
+        == Some(CANCEL_REASON)
+}
+
 /// Returns the prefix under which a key is counted: at most [`DEPTH`] path segments, up to and including a slash. It is
 /// empty for a key without a slash.
 pub fn folder(key: &[u8]) -> &[u8] {

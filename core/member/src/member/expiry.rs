@@ -132,7 +132,7 @@ impl Member {
     /// renewal is sure to survive a leader change only once this member's leadership is confirmed; see
     /// [`Member::awaits_confirmation`].
     pub fn renew(&mut self, lease: i64) -> Renewal {
-        let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now());
+        let renewal = self.expiry.deadlines.renew(lease, self.expiry.clock.now());
         if matches!(renewal, Renewal::Renewed { .. }) {
             self.stats.totals.leases_renewed += 1;
         }

@@ -106,6 +106,22 @@ fn without_users_a_connection_holds_its_leases_and_fresh_ones_stay_within_the_sh
 }
 
 #[test]
+fn the_fresh_connections_of_one_host_leave_room_for_other_hosts() {
+    let mut links = start();
+    let connection = links.connect(1 << 20);
+    let mut grant_from = |host: u8, ports: u16| {
+        let call = |port| {
+            let metadata = Metadata { peer: Some(([10, 0, 0, host], port).into()), ..Metadata::default() };
+            links.call_with(metadata, connection, Rpc::LeaseGrant, &pb::LeaseGrantRequest { id: 0, ttl: 100 })
+        };
+        let calls = Vec::from_iter((1..=ports).map(call));
+        links.run(100);
+        calls.len() - failed(&links, &calls, TOO_MANY_LEASES)
+    };
+    assert_eq!([grant_from(1, 5000), grant_from(2, 10)], [LEASES * 15 / 16 + 15, 10]);
+}
+
+#[test]
 fn a_user_holds_its_leases_on_any_connection() {
     let mut links = start_with_users();
     assert_eq!(grant(&mut links, (Some("greedy"), None), 4000, 100), LEASES * 3 / 4);
@@ -127,8 +143,16 @@ fn leases_with_keys_have_no_share_and_deleting_their_keys_stops_only_their_holde
     let delete = links.call(owner, Rpc::DeleteRange, &all);
     links.finish::<()>(delete, 1000).unwrap();
     let other = links.connect(1 << 20);
-    assert_eq!(grant(&mut links, (None, Some(other)), 3000, 100), 3000);
     assert_eq!(grant(&mut links, (None, Some(owner)), 1, 100), 0);
+    for id in 6001..=7000 {
+        grant_with_keys(&mut links, other, id..=id, 100);
+    }
+    assert_eq!(lease_count(&links), 7000);
+    assert_eq!(
+        grant(&mut links, (None, None), 1000, 100),
+        LEASES / 16 - 16,
+        "fresh connections get only the margin"
+    );
 }
 
 #[test]
@@ -175,6 +199,8 @@ fn leaked_watchers_are_refused_alone_until_they_are_canceled() {
     assert_eq!((created, watch(&mut links, "greedy", 1).1), (1563, 0), "3/4 of a MiB, at 503 bytes each");
     assert_eq!(watch(&mut links, "root", 200).1, 200);
     assert_eq!(links.server.api().refusals().watchers, 2001 - 1563);
+    let report = links.server.api().activity(links.server.member(), links.now());
+    assert!((380..500).contains(&report.clients[0].counts.refused), "a sample of them: {:?}", report.clients);
 
     for watch_id in 1..=1000 {
         let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });

@@ -206,9 +206,11 @@ impl RangeStream {
         self.scan.as_ref().map_or(0, |scan| scan.hits.bytes())
     }
 
-    /// Bytes of the list of rows that a sorted stream keeps between its messages.
-    pub fn sorted_bytes(&self) -> usize {
-        self.sorted.as_ref().map_or(0, |unsent| unsent.rows.capacity() * size_of::<Revision>())
+    /// Bytes that the stream keeps between its messages: its range, and the list of rows if it is sorted.
+    pub fn kept_bytes(&self) -> usize {
+        self.request.key.len()
+            + self.request.range_end.len()
+            + self.sorted.as_ref().map_or(0, |unsent| unsent.rows.capacity() * size_of::<Revision>())
     }
 
     /// Makes the stream continue with the keys that did not fit into its latest message.

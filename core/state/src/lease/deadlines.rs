@@ -66,6 +66,8 @@ struct Deadline {
     wake_at: Option<Time>,
     /// When the lease's next checkpoint is due; `None` if none is scheduled.
     checkpoint_at: Option<Time>,
+    /// True if the lease has a checkpoint, perhaps from a leader that had the feature gate.
+    has_checkpoint: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -127,7 +129,10 @@ impl Deadlines {
             Event::Revoked { id } => self.remove(*id),
             Event::Checkpointed { ids } => {
                 for id in ids {
-                    if let Some(lease) = leases.get(*id) {
+                    if let Some(lease) = leases.get(*id)
+                        && let Some(deadline) = self.by_id.get_mut(id)
+                    {
+                        deadline.has_checkpoint = lease.remaining_ttl > 0;
                         self.plan_checkpoint(lease, now);
                     }
                 }
@@ -136,7 +141,7 @@ impl Deadlines {
     }
 
     /// Handles a keep-alive.
-    pub fn renew(&mut self, leases: &Leases, id: i64, now: Time) -> Renewal {
+    pub fn renew(&mut self, id: i64, now: Time) -> Renewal {
         if !self.primary {
             return Renewal::NotPrimary;
         }
@@ -148,8 +153,7 @@ impl Deadlines {
         }
         // Clear the checkpointed TTL first. Otherwise a new leader would restart the lease from that checkpoint, and
         // cut this renewal short.
-        if self.timing.checkpoint_ms.is_some() && leases.get(id).is_some_and(|lease| lease.remaining_ttl > 0)
-        {
+        if deadline.has_checkpoint {
             return Renewal::ClearCheckpoint;
         }
 
@@ -259,7 +263,13 @@ impl Deadlines {
     }
 
     fn set(&mut self, lease: &Lease, now: Time, at: Time) {
-        let deadline = Deadline { ttl: lease.ttl, at, wake_at: Some(at), checkpoint_at: None };
+        let deadline = Deadline {
+            ttl: lease.ttl,
+            at,
+            wake_at: Some(at),
+            checkpoint_at: None,
+            has_checkpoint: lease.remaining_ttl > 0,
+        };
         assert!(self.by_id.insert(lease.id, deadline).is_none(), "a lease gets its deadline once");
         self.by_time.insert((at, lease.id));
         self.plan_checkpoint(lease, now);

@@ -7,7 +7,7 @@
 use super::{Limits, cost};
 use crate::Error;
 use backend::{Buffer, View};
-use messages::limits::{RULES, USEFUL_ROOM_PERCENT};
+use messages::limits::{NEW_KEYS_PERCENT, RULES, USEFUL_ROOM_PERCENT, reaches};
 use mvcc::{KeyRange, KeyValueRef, Mvcc, PutWalk, Revision};
 
 /// One step passes this many keys and versions in the index, which takes well under a millisecond.
@@ -47,6 +47,16 @@ pub struct GainRead {
     view: View,
 }
 
+/// The bytes that a compaction must free to be useful: room for updates, or a percent of room for new keys if those are refused.
+fn useful_bytes(used_bytes: u64, limit_bytes: u64) -> u64 {
+    let percent = limit_bytes / 100;
+    let for_updates = used_bytes.saturating_sub(limit_bytes) + percent * USEFUL_ROOM_PERCENT;
+    match reaches(used_bytes, NEW_KEYS_PERCENT, limit_bytes) {
+        true => for_updates.min(used_bytes - percent * (NEW_KEYS_PERCENT - 1)),
+        false => for_updates,
+    }
+}
+
 impl Gain {
     /// Prepares the job for a compaction at `revision`. Returns `None` if no prefix nears its limit.
     pub(crate) fn new(limits: &Limits, mvcc: &Mvcc, revision: i64) -> Option<Gain> {
@@ -55,8 +65,7 @@ impl Gain {
                 prefix_bytes: prefix.len(),
                 walk: Some(PutWalk::new(KeyRange::prefix(&prefix), revision)),
                 unread: Vec::new(),
-                missing_bytes: used_bytes.saturating_sub(limit_bytes)
-                    + limit_bytes / 100 * USEFUL_ROOM_PERCENT,
+                missing_bytes: useful_bytes(used_bytes, limit_bytes),
             });
         let candidates: Vec<_> = candidates.collect();
         (!candidates.is_empty()).then(|| Gain { compacted: mvcc.compact_revision(), candidates })
@@ -108,5 +117,14 @@ impl GainRead {
         }
         *missing_bytes = missing_bytes.saturating_sub(bytes);
         Ok(gain)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_small_cleanup_is_useful_if_it_admits_new_keys_again() {
+        let needed = [850, 899, 900, 920, 990, 1200].map(|used| super::useful_bytes(used, 1000));
+        assert_eq!(needed, [50, 50, 10, 30, 50, 250]);
     }
 }

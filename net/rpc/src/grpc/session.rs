@@ -205,6 +205,7 @@ impl Session {
                 http2::Event::Reset { stream, state } => self.on_reset(stream, &state, cx),
             }
         }
+        self.http2.trim_headers();
         Ok(())
     }
 
@@ -314,6 +315,16 @@ impl Session {
     fn exceeds_partial_limit(&self, budget: &Budget) -> bool {
         self.partial_bytes > PARTIAL_BYTES_MAX
             || (self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0)
+    }
+
+    /// The memory of the header tables and cached heads, and of the streams that the budget does not count.
+    pub(crate) fn kept_bytes(&self) -> usize {
+        let heads = self
+            .heads
+            .iter()
+            .flatten()
+            .map(|head| head.stream_bytes().saturating_sub(call::GRPC_STREAM_BYTES));
+        self.http2.header_bytes() + heads.sum::<usize>() + self.http2.stream_bytes() % call::CHARGE_STEP_BYTES
     }
 
     /// Bytes of incomplete requests.

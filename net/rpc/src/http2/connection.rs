@@ -286,6 +286,17 @@ impl<T> Connection<T> {
         self.decoder.volatile()
     }
 
+    /// See [`Decoder::trim`].
+    #[inline]
+    pub(crate) fn trim_headers(&mut self) {
+        self.decoder.trim();
+    }
+
+    /// The memory that the decoding of headers keeps between requests.
+    pub(crate) fn header_bytes(&self) -> usize {
+        self.decoder.bytes() + self.partial_block.as_ref().map_or(0, |partial| partial.block.len())
+    }
+
     pub(crate) fn find(&mut self, stream: u32) -> Option<Key> {
         self.streams.find(stream)
     }

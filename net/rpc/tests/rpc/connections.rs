@@ -77,7 +77,7 @@ fn connections_above_the_limit_wait() {
 
 #[test]
 fn a_host_with_too_many_connections_loses_only_its_new_ones() {
-    let shares = call::Shares { connections: 32 << 10, ..*limits().budget.shares() };
+    let shares = call::Shares { connections: 58 << 10, ..*limits().budget.shares() };
     let budget = call::Budget::with_shares(usize::MAX, shares);
     let echo = Echo::with(Limits { budget, ..limits() }, |_| {});
     let mut open = Vec::from_iter((0..6).map(|_| Wire::handshake(echo.address, &[])));

@@ -45,7 +45,7 @@ pub const REFUSALS: [Refusal; 5] = [
         verb: "refused",
         things: "leases without keys",
         held: |held| held.leases,
-        remedy: "give the members more memory, and a quota to match",
+        remedy: "give all members more memory or raise --quorate-client-memory-bytes, with a quota to match",
     },
     Refusal {
         metric: "quorate_client_memory_ended_tokens_total",

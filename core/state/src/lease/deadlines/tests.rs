@@ -30,7 +30,7 @@ fn only_the_leader_expires_leases() {
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.observe(&granted(1), &leases, Time::ZERO);
     assert_eq!((deadlines.next_at(), deadlines.remaining(1, Time::ZERO)), (None, None));
-    assert_eq!(deadlines.renew(&leases, 1, Time::ZERO), Renewal::NotPrimary);
+    assert_eq!(deadlines.renew(1, Time::ZERO), Renewal::NotPrimary);
     deadlines.promote(&leases, Time(1000), 500);
     assert_eq!(deadlines.next_at(), Some(Time(11_501)));
     assert!(deadlines.expired(Time(11_500)).is_empty());
@@ -47,11 +47,11 @@ fn an_expired_lease_is_reported_until_it_is_revoked() {
     assert_eq!(deadlines.expired(Time(2001)), [-5]);
     assert!(deadlines.expired(Time(9001)).is_empty());
     assert_eq!(deadlines.expired(Time(9002)), [-5]);
-    assert_eq!(deadlines.renew(&leases, -5, Time(9002)), Renewal::Expired);
+    assert_eq!(deadlines.renew(-5, Time(9002)), Renewal::Expired);
     assert_eq!(deadlines.remaining(-5, Time(9002)), Some(-7));
     deadlines.observe(&Event::Revoked { id: -5 }, &Leases::default(), Time(9002));
     assert_eq!(deadlines.next_at(), None);
-    assert_eq!(deadlines.renew(&Leases::default(), -5, Time(9002)), Renewal::NotFound);
+    assert_eq!(deadlines.renew(-5, Time(9002)), Renewal::NotFound);
 }
 
 #[test]
@@ -60,11 +60,11 @@ fn renewal_restarts_the_ttl() {
     let mut deadlines = Deadlines::new(Timing::default());
     deadlines.promote(&leases, Time::ZERO, 0);
     assert_eq!(deadlines.by_remaining(&leases), [2, 1]);
-    assert_eq!(deadlines.renew(&leases, 1, Time(3000)), Renewal::Renewed { ttl: 10 });
-    assert_eq!(deadlines.renew(&leases, 2, Time(4999)), Renewal::Renewed { ttl: 5 });
+    assert_eq!(deadlines.renew(1, Time(3000)), Renewal::Renewed { ttl: 10 });
+    assert_eq!(deadlines.renew(2, Time(4999)), Renewal::Renewed { ttl: 5 });
     assert_eq!((deadlines.remaining(1, Time(3000)), deadlines.remaining(1, Time(3001))), (Some(10), Some(9)));
     assert!(deadlines.expired(Time(9998)).is_empty());
-    assert_eq!(deadlines.renew(&leases, 3, Time::ZERO), Renewal::NotFound);
+    assert_eq!(deadlines.renew(3, Time::ZERO), Renewal::NotFound);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_lease_expires_one_ttl_after_its_last_renewal() {
     for renewed_ms in [500, 1000, 2000, 6000, 6001, 10_999] {
         let mut deadlines = Deadlines::new(Timing::default());
         deadlines.promote(&leases, Time::ZERO, 1000);
-        assert_eq!(deadlines.renew(&leases, 1, Time(renewed_ms)), Renewal::Renewed { ttl: 10 });
+        assert_eq!(deadlines.renew(1, Time(renewed_ms)), Renewal::Renewed { ttl: 10 });
         assert_eq!(deadlines.clone().expired(Time(renewed_ms + 10_001)), [1]);
         assert!(deadlines.expired(Time(renewed_ms + 10_000)).is_empty());
         assert_eq!(deadlines.expired(Time(renewed_ms + 10_001)), [1]);
@@ -90,11 +90,11 @@ fn a_lease_is_alive_in_the_millisecond_in_which_its_ttl_ends() {
     deadlines.observe(&granted(1), &leases, Time::ZERO);
 
     assert!(deadlines.expired(Time(2000)).is_empty());
-    assert_eq!(deadlines.renew(&leases, 1, Time(2000)), Renewal::Renewed { ttl: 2 });
+    assert_eq!(deadlines.renew(1, Time(2000)), Renewal::Renewed { ttl: 2 });
     deadlines.extend(1, Time(4000));
     assert!(deadlines.expired(Time(6000)).is_empty());
 
-    assert_eq!(deadlines.renew(&leases, 1, Time(6001)), Renewal::Expired);
+    assert_eq!(deadlines.renew(1, Time(6001)), Renewal::Expired);
     assert_eq!(deadlines.expired(Time(6001)), [1]);
 }
 
@@ -146,18 +146,26 @@ fn checkpoints_record_the_remaining_ttl() {
     deadlines.promote(&leases, Time::ZERO, 1000);
     // Lease 2 gets no checkpoint, because its TTL does not exceed the interval.
     assert!(deadlines.checkpoints_due(&leases, Time(299_999)).is_empty());
-    assert_eq!(deadlines.renew(&leases, 3, Time(299_500)), Renewal::Renewed { ttl: 3600 });
+    assert_eq!(deadlines.renew(3, Time(299_500)), Renewal::Renewed { ttl: 3600 });
     // Lease 3 was just renewed, so it has its full TTL and needs no checkpoint.
     assert_eq!(deadlines.checkpoints_due(&leases, Time(300_000)), [(1, 3301)]);
     // Applying the checkpoint schedules the next one, and a renewal must now clear it first.
     leases.by_id.get_mut(&1).unwrap().remaining_ttl = 3301;
     deadlines.observe(&Event::Checkpointed { ids: vec![1] }, &leases, Time(300_010));
-    assert_eq!(deadlines.renew(&leases, 1, Time(300_020)), Renewal::ClearCheckpoint);
+    assert_eq!(deadlines.renew(1, Time(300_020)), Renewal::ClearCheckpoint);
     assert_eq!(deadlines.checkpoints_due(&leases, Time(600_010)), [(1, 3001)]);
     // The next leader continues from the checkpointed TTL.
     let mut next = Deadlines::new(CHECKPOINTS);
     next.promote(&leases, Time::ZERO, 1000);
     assert_eq!(next.remaining(1, Time::ZERO), Some(3302));
+
+    // A leader without the gate must clear the checkpoint too, or its successor would cut the renewal short.
+    let mut without_gate = Deadlines::new(Timing::default());
+    without_gate.promote(&leases, Time::ZERO, 0);
+    assert_eq!(without_gate.renew(1, Time::ZERO), Renewal::ClearCheckpoint);
+    leases.by_id.get_mut(&1).unwrap().remaining_ttl = 0;
+    without_gate.observe(&Event::Checkpointed { ids: vec![1] }, &leases, Time::ZERO);
+    assert_eq!(without_gate.renew(1, Time::ZERO), Renewal::Renewed { ttl: 3600 });
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(super) struct BlockCache {
     /// The slot in which the next new key is stored. Slots are overwritten in round-robin order.
     pub(super) next: usize,
     /// Key of the block scanned last.
-    key: Vec<u8>,
+    pub(super) key: Vec<u8>,
     /// The latest cache hit. The next block is usually identical, byte for byte.
     latest: Latest,
 }
@@ -96,6 +96,11 @@ impl BlockCache {
     pub(super) fn new() -> BlockCache {
         let latest = Latest { block: Vec::new(), generation: 0, slot: 0 };
         BlockCache { keys: Default::default(), next: 0, key: Vec::new(), latest }
+    }
+
+    /// The memory of the cached blocks.
+    pub(super) fn bytes(&self) -> usize {
+        self.keys.iter().map(Vec::capacity).sum::<usize>() + self.latest.block.capacity()
     }
 
     /// Returns the slot of the latest hit if the block is identical to it and the table has not changed.

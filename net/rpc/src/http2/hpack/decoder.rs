@@ -14,6 +14,8 @@ pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
 /// The size of the largest header list that is cached, in bytes. It is small because every connection caches several
 /// lists.
 const CACHED_LIST_BYTES_MAX: usize = 4 << 10;
+/// The scratch buffers are freed if they are larger than this together.
+const SCRATCH_BYTES_MAX: usize = 4 << 10;
 /// Table size updates allowed per block. A correct encoder needs at most two.
 pub(super) const SIZE_UPDATES_MAX: usize = 2;
 
@@ -93,6 +95,25 @@ impl Decoder {
             value: Vec::new(),
             volatile: false,
         }
+    }
+
+    #[inline]
+    fn scratch_bytes(&self) -> usize {
+        let fields = self.fields.text.capacity() + self.fields.ends.capacity() * size_of::<(usize, usize)>();
+        fields + self.name.capacity() + self.value.capacity() + self.cache.key.capacity()
+    }
+
+    /// Frees the buffers that a long block has grown. Call it only when the latest block is no longer needed.
+    #[inline]
+    pub(crate) fn trim(&mut self) {
+        if self.scratch_bytes() > SCRATCH_BYTES_MAX {
+            (self.fields, self.name, self.value, self.cache.key) = Default::default();
+        }
+    }
+
+    /// The memory of the table, the cache and the buffers.
+    pub(crate) fn bytes(&self) -> usize {
+        self.tables.size + self.cache.bytes() + self.scratch_bytes()
     }
 
     /// The fields of the most recently decoded block.

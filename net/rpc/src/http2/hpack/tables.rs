@@ -33,7 +33,7 @@ pub(super) struct Id(pub(super) u64);
 pub(super) struct Tables {
     /// The dynamic table, newest entry first.
     entries: VecDeque<Entry>,
-    size: usize,
+    pub(super) size: usize,
     limit: usize,
     /// Insertions so far.
     inserted: u64,
