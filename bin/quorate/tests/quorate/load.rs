@@ -89,11 +89,7 @@ fn top_sums_all_members_for_root_alone() {
     let shows_the_call = |site: &Site| {
         site.expect("get /app/a/1 --user al\x1bice:x @2", 0, "");
         let text = quorate(site, "top --user root:x", 0, " on m1, m");
-        if text.contains(r#""al\x1bice" at (socket)"#) && text.contains("/app/a/\n") {
-            Ok(())
-        } else {
-            Err(text)
-        }
+        if text.contains("\"al\\x1bice\"\n") && text.contains("/app/a/\n") { Ok(()) } else { Err(text) }
     };
     kit::wait::until(|| shows_the_call(&site)).unwrap();
     let refusal = quorate(&site, "top --user al\x1bice:x", 1, "this needs the role root");

@@ -82,7 +82,7 @@ fn a_compaction_is_useful_only_if_it_frees_enough_of_a_nearly_full_prefix() {
     let mut world = World::new(Options::default());
     set(&mut world, "/*/", "20MB");
     set(&mut world, "/*/l/", "20MB separate");
-    (0..17).for_each(|n| put(&mut world, &format!("/a/{n}"), 999_999));
+    (0..16).for_each(|n| put(&mut world, &format!("/a/{n}"), 999_999));
     for key in ["/a/l/k", "/b/k", "/a/l/k", "/b/k"] {
         put(&mut world, key, 1_500_000);
     }
@@ -93,7 +93,7 @@ fn a_compaction_is_useful_only_if_it_frees_enough_of_a_nearly_full_prefix() {
     assert_eq!([revision - 1, revision].map(|at| is_useful(&mut world, at)), [false, true]);
 
     // A prefix above its limit must first lose the excess.
-    set(&mut world, "/a/", "17MB");
+    set(&mut world, "/a/", "16MB");
     assert!(!is_useful(&mut world, revision));
     delete(&mut world, "/a/3");
     let revision = world.state.revision();

@@ -57,9 +57,18 @@ pub fn describe(client: &ClientName) -> String {
     who + &client.address.map(|address| format!(" at {address}")).unwrap_or_default()
 }
 
+/// The finding for each row of [`REFUSALS`].
+const FINDINGS: [fn(String) -> Finding; REFUSALS.len()] = [
+    |message| Finding::new("connections-refused", Severity::Warning, message),
+    |message| Finding::new("streams-refused", Severity::Warning, message),
+    |message| Finding::new("watchers-refused", Severity::Warning, message),
+    |message| Finding::new("leases-refused", Severity::Warning, message),
+    |message| Finding::new("tokens-ended", Severity::Warning, message),
+];
+
 pub fn refusals(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
-        for Refusal { metric, finding, verb, things, held, remedy } in REFUSALS {
+        for (Refusal { metric, verb, things, held, remedy }, finding) in REFUSALS.into_iter().zip(FINDINGS) {
             let Some(count) = answer.last.metric(metric).filter(|count| *count > 0.0) else { continue };
             let holders = member.clients.iter().flat_map(|clients| &clients.holders);
             let heaviest = holders.max_by_key(|it| held(&it.held)).filter(|it| held(&it.held) > 0);
@@ -67,17 +76,16 @@ pub fn refusals(survey: &Survey, _: &Shell, report: &mut Report) {
                 format!("; {} has the most now, {}", describe(&it.client), grouped(held(&it.held) as u64))
             });
             let message = format!(
-                "{} has {verb} {things} for lack of memory ({count} since its start){}",
+                "{} has {verb} {things} for lack of memory ({count} since its start){}; see docs/tuning.md#what-a-client-can-hold",
                 member.label(),
                 holder.unwrap_or_default()
             );
             let advice = Step::note(format!(
-                "Use `quorate top` to look for a client that leaks {things}. If they are needed, {remedy} \
-                 (docs/tuning.md#what-a-client-can-hold)."
+                "Use `quorate top` to look for a client that leaks {things}. If they are needed, {remedy}."
             ));
 
             let goes_on = answer.growth(metric, |_| true) > Some(0.0);
-            let finding = Finding::new(finding, Severity::Warning, message);
+            let finding = finding(message);
             report.add_if(goes_on, finding.about([member]).figure(count, things).fix([advice]));
         }
     }

@@ -5,7 +5,6 @@ use messages::top::Held;
 
 pub struct Refusal {
     pub metric: &'static str,
-    pub finding: &'static str,
     pub verb: &'static str,
     pub things: &'static str,
     pub held: fn(&Held) -> usize,
@@ -17,7 +16,6 @@ const RAISE_BUDGET: &str = "give the member more memory or raise --quorate-clien
 pub const REFUSALS: [Refusal; 5] = [
     Refusal {
         metric: "quorate_client_memory_refused_connections_total",
-        finding: "connections-refused",
         verb: "refused",
         things: "connections",
         held: |held| held.connections,
@@ -25,7 +23,6 @@ pub const REFUSALS: [Refusal; 5] = [
     },
     Refusal {
         metric: "quorate_client_memory_refused_streams_total",
-        finding: "streams-refused",
         verb: "refused",
         things: "streams",
         held: |held| held.streams,
@@ -33,7 +30,6 @@ pub const REFUSALS: [Refusal; 5] = [
     },
     Refusal {
         metric: "quorate_client_memory_refused_watchers_total",
-        finding: "watchers-refused",
         verb: "refused",
         things: "watchers",
         held: |held| held.watchers,
@@ -41,7 +37,6 @@ pub const REFUSALS: [Refusal; 5] = [
     },
     Refusal {
         metric: "quorate_client_memory_refused_leases_total",
-        finding: "leases-refused",
         verb: "refused",
         things: "leases without keys",
         held: |held| held.leases,
@@ -49,7 +44,6 @@ pub const REFUSALS: [Refusal; 5] = [
     },
     Refusal {
         metric: "quorate_client_memory_ended_tokens_total",
-        finding: "tokens-ended",
         verb: "ended",
         things: "tokens",
         held: |held| held.tokens,

@@ -188,12 +188,23 @@ fn waits_for_memory_are_a_finding_once_they_reach_other_clients_than_the_slow() 
 }
 
 #[test]
-fn refused_watchers_name_the_flag() {
+fn refused_watchers_link_to_their_share() {
     let mut survey = cluster(1);
     set_metrics(&mut survey, &[1], "quorate_client_memory_refused_watchers_total 3");
     let report = expect(&survey, &[]);
     has(&report, "note watchers-refused: m1 has refused watchers");
-    has(&report, "--quorate-client-memory-bytes");
+    has(&report, "docs/tuning.md#what-a-client-can-hold");
+}
+
+#[test]
+fn each_kind_of_refusal_has_its_own_finding() {
+    for (verb, things) in
+        [("refused", "connections"), ("refused", "streams"), ("refused", "leases"), ("ended", "tokens")]
+    {
+        let mut survey = cluster(1);
+        set_metrics(&mut survey, &[1], &format!("quorate_client_memory_{verb}_{things}_total 3"));
+        has(&expect(&survey, &[]), &format!("note {things}-{verb}: m1 has {verb} {things}"));
+    }
 }
 
 #[test]
