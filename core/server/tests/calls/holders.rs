@@ -236,3 +236,19 @@ fn the_open_calls_of_a_user_or_of_all_strangers_are_refused_alone() {
         assert_eq!(failed(&links, &again, too_many), 0, "{rpc:?}");
     }
 }
+
+#[test]
+fn a_host_that_leaks_streams_through_the_gateway_is_refused_alone() {
+    let mut links = start();
+    let mut open_from = |host: u8, ports: u16| {
+        let open = |port| {
+            let id = CallId { connection: links.connect(1 << 20), stream: CallId::JSON_STREAM };
+            let metadata = Metadata { peer: Some(([10, 0, 0, host], port).into()), ..Metadata::default() };
+            links.call_as(id, metadata, Rpc::Watch, &())
+        };
+        let calls = Vec::from_iter((1..=ports).map(open));
+        links.run(100);
+        calls.len() - failed(&links, &calls, "etcdserver: too many open streams")
+    };
+    assert_eq!([open_from(1, 3000), open_from(2, 10)], [(6 << 20) / call::JSON_STREAM_BYTES, 10]);
+}

@@ -142,7 +142,10 @@ impl Links {
         rpc: Rpc,
         request: &impl Message,
     ) -> CallId {
-        let id = CallId { connection, stream: self.outputs.len() as u32 };
+        self.call_as(CallId { connection, stream: self.outputs.len() as u32 }, metadata, rpc, request)
+    }
+
+    pub fn call_as(&mut self, id: CallId, metadata: Metadata, rpc: Rpc, request: &impl Message) -> CallId {
         let method = rpc as usize;
         let body = request.encode_to_vec().into();
         self.driver.client_events.extend(match rpc {
