@@ -1,5 +1,5 @@
 # Runs Quorate in place of bitnami/etcd, on the old volume. Keep the names of your service and its volume, your ports and your
-# ETCD_ variables; ETCD_ROOT_PASSWORD works, and ALLOW_NONE_AUTHENTICATION is not needed. Bitnami's image has the user, the
+# ETCD_ variables; ETCD_ROOT_PASSWORD works, and ALLOW_NONE_AUTHENTICATION is optional. Bitnami's image has the user, the
 # directory and the listener below built in.
 services:
   etcd:

@@ -308,10 +308,19 @@ impl Api {
         &self.memory_waits
     }
 
+    /// Call this in each turn of a graceful shutdown, before [`Api::after_turn`].
+    pub fn prepare_stop(&mut self, cx: &mut Context<'_>) {
+        self.services.watches.prepare_stop(&mut self.shared.env(cx));
+    }
+
     /// True if a graceful shutdown has no calls left to wait for. Idle watch and keep-alive streams do not count.
     pub fn is_idle(&self) -> bool {
-        let Services { auth, ranges, maintenance, .. } = &self.services;
-        self.shared.waits.is_empty() && auth.is_idle() && ranges.is_idle() && maintenance.is_idle()
+        let Services { auth, ranges, maintenance, watches, .. } = &self.services;
+        self.shared.waits.is_empty()
+            && !watches.stopping.is_running()
+            && auth.is_idle()
+            && ranges.is_idle()
+            && maintenance.is_idle()
     }
 
     /// True while a client waits for a defragmentation.

@@ -114,12 +114,13 @@ impl Services {
     #[inline]
     fn admit(
         &mut self,
+        id: CallId,
         rpc: Rpc,
         metadata: &Metadata,
         body: &[u8],
         env: &mut Env<'_>,
     ) -> Result<Credentials, Status> {
-        methods::check_learner(rpc, body, env.member)?;
+        methods::check_learner(id, rpc, body, env.member)?;
         self.clients.count(metadata, rpc.kind() == Kind::Bidirectional)?;
         metadata::check_leader(metadata, env.member)?;
 
@@ -146,7 +147,7 @@ impl Services {
         body: Bytes,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        let credentials = self.admit(rpc, metadata, &body, env)?;
+        let credentials = self.admit(id, rpc, metadata, &body, env)?;
         env.timer.current = CallTiming::start(rpc, metadata.peer, env.now);
 
         let client_at = start_deadline(id, rpc, metadata, env);
@@ -226,7 +227,7 @@ impl Services {
         metadata: &Metadata,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        let credentials = self.admit(rpc, metadata, &[], env)?;
+        let credentials = self.admit(id, rpc, metadata, &[], env)?;
         let lasting = env.admit_lasting(id, metadata, &credentials, 0)?;
         let requires_leader = metadata::requires_leader(metadata);
         start_deadline(id, rpc, metadata, env);

@@ -1,7 +1,7 @@
 //! The properties of gRPC methods that only the server needs. [`proto::method`] has the table of methods.
 
 use crate::status;
-use call::{Method, Status};
+use call::{CallId, Method, Status};
 use member::Member;
 use prost::Message;
 use proto::{
@@ -56,11 +56,14 @@ pub fn makes_later_requests(rpc: Rpc) -> bool {
         || matches!(rpc, Lock | Unlock | Campaign | Proclaim | Leader | Observe | Resign)
 }
 
-/// Refuses a call that this member cannot serve as a learner. A learner serves only `Status`, `Snapshot` and
-/// serializable ranges.
-pub fn check_learner(rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Status> {
+/// Refuses a gRPC call to a learner, as etcd does, except `Status`, `Snapshot` and serializable ranges. clientv3 then
+/// tries another member.
+///
+/// The clients of the JSON gateway, such as Patroni, stay with a member that answers. So a learner serves them like any
+/// follower. It has caught up by then, since its port opens only after it has applied an entry of its own.
+pub fn check_learner(id: CallId, rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Status> {
     let own = member.settings().member_id;
-    if member.state().members().get(own).is_none_or(|member| !member.is_learner) {
+    if id.is_json() || member.state().members().get(own).is_none_or(|member| !member.is_learner) {
         return Ok(());
     }
 

@@ -5,12 +5,14 @@ mod encodings;
 mod loading;
 mod rights;
 mod sender;
+mod stopping;
 
 use self::{
     encodings::Encodings,
     loading::Loading,
     rights::{Rights, Sweep},
     sender::{Address, Sender},
+    stopping::Stopping,
 };
 use crate::{
     auth::{access, credentials::Credentials},
@@ -82,6 +84,7 @@ pub struct Watches {
     encodings: Encodings,
     loading: Loading,
     sweep: Sweep,
+    pub stopping: Stopping,
     /// The number of events that are queued for slow clients: the sum of `pending_events` over all watch streams.
     pending_events: usize,
     /// The random number generator that gives each stream a slightly different interval between progress notifications.
@@ -412,7 +415,7 @@ impl Watches {
 
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.loading.has_work() || self.sweep.is_running()
+        self.loading.has_work() || self.sweep.is_running() || self.stopping.is_running()
     }
 
     /// Sends the queued watch events and notifications, then ends the streams on which a watcher has lost its read permission.

@@ -60,6 +60,13 @@ pub enum Fault {
          docs/restore.md#run-a-copy-of-a-cluster"
     )]
     Copy { original: String },
+    #[error(
+        "a protection would not be enforced: ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE is set, but this cluster has \
+         held keys without authentication, so its clients may have no login. To enable authentication, give each client \
+         a user, and start with --quorate-root-password-file. To keep the cluster open, unset the variable, or set \
+         ALLOW_NONE_AUTHENTICATION=yes. See docs/users.md#give-the-password-in-a-variable"
+    )]
+    OpenCluster,
 }
 
 impl From<backend::Error> for Fault {
@@ -88,7 +95,8 @@ impl Fault {
             Fault::Io(_)
             | Fault::OtherHistory(_)
             | Fault::RestoredBesideOthers { .. }
-            | Fault::Copy { .. } => Cause::Environment,
+            | Fault::Copy { .. }
+            | Fault::OpenCluster => Cause::Environment,
             Fault::Damage { part, .. } => Cause::Damage(*part),
         }
     }

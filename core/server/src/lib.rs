@@ -30,7 +30,7 @@ pub use config::Config;
 pub use io::{Exit, JobResult, Output, PeerEvent, Phase};
 pub use leaderless::{LeaderNotice, NoLeader, SilentVoter};
 pub use member::Fault;
-pub use root_password::RootPassword;
+pub use root_password::{OpenCluster, RootPassword};
 pub use server::{
     Driver, Port, ROUTES, RaftOnly, Route, RouteReply, RouteRequest, Server, verdict_response, versions,
 };

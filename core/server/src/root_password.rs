@@ -2,14 +2,15 @@
 //!
 //! Each step (add the user, add the role, grant it, enable authentication) is chosen from the cluster's state after a
 //! linearizable read, and is an ordinary log entry that does no harm if it is repeated. So several members may run this
-//! setup at once, and any of them may die midway. The setup never changes a password.
+//! setup at once, and any of them may die midway. The setup never changes a password. So once the member serves, it compares
+//! its password with root's, and reports a password that is not in force.
 //!
 //! If an operator has run `auth disable`, this module does not enable authentication again. It recognizes that case by
 //! the database row `authEnabled`, which exists only if authentication was ever on. Go etcd too writes that row only when
 //! the setting changes.
 
 use api::auth::secret::{Secret, SecretJob, SecretResult};
-use member::{InternalRequester, Member, Outputs, proposal::Payload};
+use member::{Fault, InternalRequester, Member, Outputs, proposal::Payload};
 use proto::etcdserverpb as pb;
 use state::{
     auth::{ROOT, Request},
@@ -30,9 +31,19 @@ const SEE: &str = "docs/users.md";
 pub struct RootPassword {
     /// The password, or `None` if it could not be read.
     pub text: Option<String>,
-    /// If true, do not enable authentication in a cluster that has ever held a key, because its existing clients may have
-    /// no password.
-    pub spares_used_cluster: bool,
+    pub open_cluster: OpenCluster,
+}
+
+/// What a member does with its root password if the cluster has held keys, and authentication has never been enabled. The
+/// clients of such a cluster may have no password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OpenCluster {
+    /// It enables authentication.
+    Close,
+    /// It serves without authentication.
+    Keep,
+    /// It exits, so that the operator chooses.
+    Refuse,
 }
 
 impl fmt::Debug for RootPassword {
@@ -47,6 +58,8 @@ pub(crate) struct RootSetup {
     phase: Phase,
     last_job: Option<FinishedJob>,
     reminder_at: Time,
+    /// True once the member has logged that its password is not in force.
+    is_ignored: bool,
 }
 
 #[derive(Debug)]
@@ -72,6 +85,13 @@ enum Phase {
     },
 }
 
+/// The progress of [`RootSetup::check`].
+pub(crate) enum Check {
+    Compute(SecretJob),
+    Pending,
+    Done,
+}
+
 enum Step {
     Compute(Secret),
     Propose(Request),
@@ -80,30 +100,73 @@ enum Step {
 
 impl RootSetup {
     pub fn new(password: RootPassword) -> RootSetup {
-        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_at: Time::ZERO }
+        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_at: Time::ZERO, is_ignored: false }
     }
 
-    /// Returns true if clients need not wait for the root password: authentication has been enabled at some time, or
-    /// `spares_used_cluster` is set and the cluster has held keys. Logs a warning if it returns true while authentication
-    /// is off. Neither condition can become false again, so no linearizable read is needed.
-    pub fn conclude(&self, member: &Member) -> bool {
-        let auth = member.state().auth();
-        let is_spared = self.password.spares_used_cluster && member.state().revision() > FIRST_REVISION;
+    /// True if clients need not wait for the root password: authentication has been enabled at some time, or the cluster is
+    /// kept open. Neither condition can become false again, so no linearizable read is needed.
+    pub fn is_settled(&self, member: &Member) -> bool {
+        member.state().auth().was_ever_enabled() || self.open_cluster(member) == OpenCluster::Keep
+    }
 
-        if auth.was_ever_enabled() && !auth.is_enabled() {
-            let action = "run `etcdctl auth enable`";
-            log::warn!(action, see = SEE; "the root password is not used, because authentication was disabled");
-        } else if is_spared && !auth.is_enabled() {
+    /// A cluster that has never held a key has no clients to spare.
+    fn open_cluster(&self, member: &Member) -> OpenCluster {
+        if member.state().revision() > FIRST_REVISION {
+            self.password.open_cluster
+        } else {
+            OpenCluster::Close
+        }
+    }
+
+    pub fn is_ignored(&self) -> bool {
+        self.is_ignored
+    }
+
+    /// Checks whether the password is in force. Call this at each tick while the member serves, until it returns
+    /// [`Check::Done`]. A later change of root's password is not reported, since the file may have changed too.
+    pub fn check(&mut self, member: &Member) -> Check {
+        let auth = member.state().auth();
+        let Some(password) = &self.password.text else { return Check::Done };
+        if !auth.was_ever_enabled() {
             let action = "give every client a user, then start with --quorate-root-password-file";
             log::warn!(action, see = SEE; "the root password is not used, because this open cluster has held keys");
+            return Check::Done;
         }
 
-        auth.was_ever_enabled() || is_spared
+        let (cause, action) = match auth.find_user(ROOT).filter(|_| auth.is_enabled()) {
+            None => {
+                ("authentication was disabled", "run `etcdctl auth enable`, or start without a root password")
+            }
+            Some(_) if matches!(self.phase, Phase::Computing(_)) => return Check::Pending,
+            Some(root) => {
+                let job = Secret::Compare { password: password.clone(), hash: root.password.clone() };
+                match self.last_job.as_ref().filter(|last| last.job == job).map(|last| &last.result) {
+                    None => return Check::Compute(self.compute(job)),
+                    Some(SecretResult::Mismatch) => (
+                        "root has another password",
+                        "set it with `etcdctl user passwd root`, or start with root's password",
+                    ),
+                    Some(_) => return Check::Done,
+                }
+            }
+        };
+
+        if !std::mem::replace(&mut self.is_ignored, true) {
+            log::error!(action, see = SEE; "the root password is not used, because {cause}");
+        }
+        Check::Pending
+    }
+
+    fn compute(&mut self, secret: Secret) -> SecretJob {
+        self.phase = Phase::Computing(secret.clone());
+        SecretJob { ticket: TOKEN, secret }
     }
 
     /// Takes the result of this task's linearizable read from `out`. Call this before the client API drains `out`.
     pub fn after_apply(&mut self, out: &mut Outputs) {
-        if let Some(is_confirmed) = out.take_read(TOKEN) {
+        if let Some(is_confirmed) = out.take_read(TOKEN)
+            && matches!(self.phase, Phase::Reading)
+        {
             self.phase = if is_confirmed { Phase::Current } else { Phase::Idle };
         }
     }
@@ -116,29 +179,30 @@ impl RootSetup {
 
     /// Takes the next step towards enabling authentication. Returns a job if the password must be hashed or compared with
     /// a hash. Call this after the client API's tick, which drops the queued proposals that no client waits for.
-    pub fn tick(&mut self, member: &mut Member, now: Time) -> Option<SecretJob> {
+    pub fn tick(&mut self, member: &mut Member, now: Time) -> Result<Option<SecretJob>, Fault> {
         match self.phase {
+            _ if self.is_settled(member) => {}
+            Phase::Current if self.open_cluster(member) == OpenCluster::Refuse => {
+                return Err(Fault::OpenCluster);
+            }
             Phase::Reading | Phase::Computing(_) => {}
             Phase::Resting { revision, until }
                 if revision == member.state().auth().revision() && now < until => {}
             // Act only once the cluster version is known, because the log entry that adds the user `root` differs for etcd 3.4.
             Phase::Current if member.state().members().version().is_some() => {
-                return self.act(member, now);
+                return Ok(self.act(member, now));
             }
             Phase::Idle | Phase::Resting { .. } | Phase::Current => {
                 member.read(TOKEN);
                 self.phase = Phase::Reading;
             }
         }
-        None
+        Ok(None)
     }
 
     fn act(&mut self, member: &mut Member, now: Time) -> Option<SecretJob> {
         match self.next_step(member) {
-            Step::Compute(secret) => {
-                self.phase = Phase::Computing(secret.clone());
-                return Some(SecretJob { ticket: TOKEN, secret });
-            }
+            Step::Compute(secret) => return Some(self.compute(secret)),
             // Ignore a refused proposal: like a lost one, it is proposed again after an election timeout.
             Step::Propose(request) => _ = member.propose(Payload::Auth(&request)),
             Step::Blocked { reason } if now >= self.reminder_at => {
@@ -176,7 +240,8 @@ impl RootSetup {
         Step::Propose(match result {
             SecretResult::Hash(hash) => {
                 // etcd 3.4 ignores `hashed_password` and would set an empty password, so it needs the password in plain text.
-                let needs_text = state.members().version() == Some(V3_4) || member.settings().release == V3_4;
+                let needs_text =
+                    state.members().version() == Some(V3_4) || member.settings().release.minor_only() == V3_4;
                 Request::UserAdd(pb::AuthUserAddRequest {
                     name: ROOT.into(),
                     password: if needs_text { password } else { String::new() },

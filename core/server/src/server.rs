@@ -16,11 +16,12 @@ use crate::{
     io::{Exit, Output, Phase},
     leaderless::LeaderMonitor,
     peer_requests::PeerRequests,
-    root_password::RootSetup,
+    root_password::{Check, RootSetup},
     shutdown::Shutdown,
     standing::{Rights, Standing},
     timers::Timers,
 };
+use api::auth::secret::SecretJob;
 use api::{Api, Context};
 use auto::{Autopilot, KeepRefusal, Rejoin};
 use call::Outbox;
@@ -58,7 +59,7 @@ pub struct Server {
     rights: Rights,
     /// True if the member has had no leader since it learned that another cluster continues its data.
     is_stale: bool,
-    /// The task that creates the user `root` and enables authentication at startup. No client is served while this is `Some`.
+    /// The task that creates the user `root` and enables authentication at startup. It ends once the password is in force.
     root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
     is_serving: bool,
@@ -337,10 +338,7 @@ impl Server {
 
         // Tick the task that sets the root password only after the API's tick above. The API drops queued proposals that
         // no client waits for, which would include this task's proposal.
-        if self.standing == Standing::AwaitsRoot
-            && let Some(setup) = &mut self.root_setup
-            && let Some(job) = setup.tick(&mut self.member, now)
-        {
+        if let Some(job) = self.tick_root_setup()? {
             driver.execute(Output::Secret(job));
         }
 
@@ -354,6 +352,30 @@ impl Server {
         }
         driver.observe(Phase::Ticked, self);
         Ok(())
+    }
+
+    fn tick_root_setup(&mut self) -> Result<Option<SecretJob>, Fault> {
+        let Some(setup) = &mut self.root_setup else { return Ok(None) };
+        match self.standing {
+            Standing::AwaitsRoot => return setup.tick(&mut self.member, self.now),
+            Standing::Serving => match setup.check(&self.member) {
+                Check::Compute(job) => return Ok(Some(job)),
+                Check::Pending => {}
+                Check::Done => self.root_setup = None,
+            },
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    /// True if the member was started with a root password, and serves no client until that is settled.
+    fn awaits_root(&self) -> bool {
+        self.root_setup.is_some() && !self.is_serving
+    }
+
+    /// True if the member was started with a root password that is not in force.
+    pub fn ignores_root_password(&self) -> bool {
+        self.root_setup.as_ref().is_some_and(|setup| setup.is_ignored())
     }
 
     fn tick_upkeep(&mut self) -> Result<(), Fault> {
@@ -403,6 +425,9 @@ impl Server {
 
     fn answer(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         let calls = self.out.replies.len() + self.out.readable.len();
+        if self.shutdown.is_some() {
+            self.with_api(Api::prepare_stop);
+        }
         self.with_api(Api::after_turn);
         driver.observe(Phase::Answered { calls }, self);
 

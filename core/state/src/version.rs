@@ -10,6 +10,13 @@ use units::Term;
 
 /// The etcd release that this server implements.
 pub const SERVER: Version = Version { major: 3, minor: 7, patch: 5 };
+/// The releases that a member reports under a version cap. Clients enable features by the patch number: kube-apiserver
+/// serves lists from its cache only from 3.4.31 and 3.5.13 on.
+pub const CAPPED: [Version; 3] = [
+    Version { major: 3, minor: 4, patch: 45 },
+    Version { major: 3, minor: 5, patch: 37 },
+    Version { major: 3, minor: 6, patch: 18 },
+];
 /// Proposed as the cluster version while members' versions are unknown.
 pub const UNDECIDED: Version = Version::new(3, 0);
 pub const V3_4: Version = Version::new(3, 4);

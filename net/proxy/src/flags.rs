@@ -151,13 +151,14 @@ static GRPC_PROXY: [Flag; 39] = [
         "0s",
         "interval for syncing the endpoints with the member list (0: never)",
     ),
+    // Go's proxy sends no pings by default, so it never leaves a frozen member.
     Flag::new(
         "dial-keepalive-time",
         Kind::Duration,
-        "0s",
+        "10s",
         "idle time after which a member is pinged (0: never)",
     ),
-    Flag::new("dial-keepalive-timeout", Kind::Duration, "20s", "time a member has to acknowledge a ping"),
+    Flag::new("dial-keepalive-timeout", Kind::Duration, "5s", "time a member has to acknowledge a ping"),
     Flag::bool("permit-without-stream", "ping members also while there are no calls"),
     Flag::string("advertise-client-url", "127.0.0.1:23790", "address advertised to clients"),
     Flag::string("resolver-prefix", "", "key prefix under which proxies register"),
@@ -343,6 +344,16 @@ mod tests {
                 assert!(error.contains(&format!("or remove {flag}")), "{error}");
             }
         }
+    }
+
+    #[test]
+    fn members_are_pinged_by_default() {
+        let line = ["etcd", "grpc-proxy", "start"].map(String::from);
+        let Ok(Parsed::GrpcProxy { settings, .. }) = read(&line) else { panic!("refused") };
+        assert_eq!(
+            [settings.dial_keepalive_time, settings.dial_keepalive_timeout],
+            [10, 5].map(GoDuration::from_secs)
+        );
     }
 
     #[test]

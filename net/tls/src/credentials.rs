@@ -134,8 +134,8 @@ fn own_pair(settings: &Settings, remote: Sender) -> Option<&KeyPairFiles> {
 
 fn load_key(settings: &Settings, remote: Sender) -> Result<CertifiedKey, String> {
     match (&settings.identity, own_pair(settings, remote)) {
-        (Some(identity), _) => identity.issue(&settings.provider()),
-        (None, Some(pair)) => certificates::key_pair(pair, &settings.provider()),
+        (_, Some(pair)) => certificates::key_pair(pair, &settings.provider()),
+        (Some(identity), None) => identity.issue(&settings.provider()),
         (None, None) => Err("KeyFile and CertFile are not presented".into()),
     }
 }

@@ -29,7 +29,8 @@ impl Origin {
             Ok(()) => Origin::Match,
             Err(_) if !subject.hosts.is_empty() => Origin::NeedsLookup(subject),
             Err(error) if !subject.addresses.is_empty() => Origin::Mismatch(subject, error),
-            // A certificate that lists neither DNS names nor IP addresses is accepted from any address.
+            // A certificate that lists neither DNS names nor IP addresses is accepted from any address, unless the
+            // handshake has refused it for `Settings::requires_host`.
             Err(_) => Origin::Match,
         }
     }

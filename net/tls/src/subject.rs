@@ -39,6 +39,10 @@ impl Subject {
         }
     }
 
+    pub(crate) fn has_host(&self) -> bool {
+        !self.hosts.is_empty() || !self.addresses.is_empty()
+    }
+
     /// Checks by reverse and forward lookups that one of the DNS names belongs to `address`. Blocks on DNS.
     ///
     /// # Errors

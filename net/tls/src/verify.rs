@@ -137,13 +137,15 @@ pub(crate) struct Trust {
     /// Set if the roots come from a secret.
     identity: Option<Arc<Identity>>,
     roots: Vec<Certificate>,
+    requires_host: bool,
     common_names: Vec<String>,
     hosts: Vec<String>,
 }
 
 impl Trust {
     pub(crate) fn load(settings: &Settings) -> Result<Trust, String> {
-        let mut roots = match &settings.identity {
+        let identity = settings.identity.clone().filter(|_| settings.ca_file.is_none());
+        let mut roots = match &identity {
             Some(identity) => identity.roots()?,
             None => certificates::authorities(settings.ca_file.as_deref())?,
         };
@@ -152,8 +154,9 @@ impl Trust {
         }
 
         Ok(Trust {
-            identity: settings.identity.clone(),
+            identity,
             roots,
+            requires_host: settings.requires_host,
             common_names: settings.allowed_names.clone(),
             hosts: settings.allowed_hosts.clone(),
         })
@@ -207,6 +210,14 @@ impl Trust {
     }
 
     fn check_name(&self, leaf: &Certificate) -> Result<(), String> {
+        if self.requires_host && !Subject::new(leaf).has_host() {
+            return Err(format!(
+                "the certificate of {} has no DNS name or IP address, so it is taken for an application's; if it is a \
+                 member's, add its address, or list all members in --peer-cert-allowed-cn",
+                notation::quote(&leaf.subject.common_name)
+            ));
+        }
+
         let allows_any_name = self.common_names.is_empty() && self.hosts.is_empty();
         let allowed = allows_any_name
             || self.common_names.contains(&leaf.subject.common_name)
@@ -394,6 +405,7 @@ mod tests {
         let trust = Trust {
             identity: None,
             roots: vec![Certificate::parse(&leaf).unwrap()],
+            requires_host: false,
             common_names: vec![],
             hosts: vec![],
         };

@@ -22,6 +22,9 @@ ETCD_AUTO_COMPACTION_RETENTION: {{ .v.autoCompactionRetention | default "" | toJ
 ETCD_QUORATE_CLUSTER_VERSION_MAX: {{ toString .s.version | replace "latest" "" | quote }}
 {{- if .s.hasPassword }}
 {{ .s.passwordVariable }}: /etc/quorate/password
+{{- if .v.auth.rbac.keepOpenCluster }}
+ALLOW_NONE_AUTHENTICATION: "yes"
+{{- end }}
 {{- end }}
 {{- if .s.hasJwt }}
 ETCD_AUTH_TOKEN: jwt,priv-key=/etc/quorate/jwt.pem,sign-method={{ .v.auth.token.signMethod }},ttl={{ .v.auth.token.ttl }}
@@ -38,6 +41,9 @@ ETCD_CERT_FILE: /etc/quorate/tls.crt
 ETCD_KEY_FILE: /etc/quorate/tls.key
 {{- if .s.demandsCertificates }}
 ETCD_TRUSTED_CA_FILE: /etc/quorate/ca.crt
+{{- else if and .s.hasSecret .s.hasPassword }}
+{{- /* The password guards the port. Clients may present the Secret's certificate, which the cluster's secret would refuse. */}}
+ETCD_AUTO_TLS: true
 {{- end }}
 {{- end }}
 {{- end }}

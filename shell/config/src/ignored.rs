@@ -6,7 +6,7 @@
 
 use crate::{
     flags::{
-        Flags,
+        Flags, Value,
         environment::{ROOT_PASSWORD, ROOT_PASSWORD_FILE, Variables},
         table,
     },
@@ -23,6 +23,8 @@ const TYPOS_MAX: usize = 2;
 const LONG_NAME_LETTERS_MIN: usize = 14;
 /// The values that switch a setting off, in lower case.
 const OFF: [&str; 7] = ["", "0", "f", "false", "n", "no", "off"];
+/// The values that switch a setting on, in lower case.
+const ON: [&str; 6] = ["1", "t", "true", "y", "yes", "on"];
 
 /// The places from which a member reads its settings.
 #[derive(Clone, Copy)]
@@ -66,7 +68,9 @@ impl Ignored {
         }
 
         for (name, value) in sources.variables.iter().filter(|(_, value)| !value.is_empty()) {
-            if let Some((kind, meant)) = meant_by_variable(name) {
+            if let Some((kind, meant)) = meant_by_variable(name)
+                && meant.is_none_or(|flag| fits(flag, value))
+            {
                 found.push(Ignored::new(name, kind, meant, &[value]));
             }
         }
@@ -167,6 +171,14 @@ fn meant_by_variable(name: &str) -> Option<(Kind, Option<&'static str>)> {
     let word = word.trim_start_matches("cfg");
     let flag = misspelled_own(word).or_else(|| unbranded(word)).or_else(|| demand(word, &CLIENT))?;
     Some((Kind::UnknownVariable, Some(flag)))
+}
+
+/// False if `flag` is a switch, and `value` is not a boolean. The variable is then another program's, such as
+/// `ETCD_CLIENT_CERT_PATH`.
+fn fits(flag: &str, value: &str) -> bool {
+    let value = value.trim().to_lowercase();
+    !matches!(table::find(flag).kind.empty(), Value::Bool(_))
+        || ON.iter().chain(&OFF).any(|word| *word == value)
 }
 
 /// Gives a flag, its key and its variable one spelling.

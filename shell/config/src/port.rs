@@ -3,6 +3,8 @@
 
 use crate::flags::Flags;
 
+pub(super) const SECRET: &str = "quorate-secret-file";
+
 pub(super) struct Port {
     /// The port's section in the configuration file.
     pub section: &'static str,
@@ -84,14 +86,18 @@ impl Verification {
 impl Port {
     pub(super) fn verification(&self, flags: &Flags) -> Verification {
         let has_cert_auth = flags.is_on(self.cert_auth);
+        let is_client = self.listen == CLIENT.listen;
+        let by_secret = Verification::Secret { accepts_passwords: is_client && !has_cert_auth };
         match self.certificate(flags) {
             Certificate::Files if flags.is_on(self.ca_file) => {
                 Verification::CaFile { names_users: has_cert_auth }
             }
-            Certificate::Files if has_cert_auth => Verification::SystemRoots,
-            Certificate::Secret => {
-                Verification::Secret { accepts_passwords: self.listen == CLIENT.listen && !has_cert_auth }
+            // Peers would not trust a certificate from elsewhere, so `protection` refuses this on their port.
+            Certificate::Files if is_client && flags.is_on(SECRET) && !flags.is_on(self.auto_tls) => {
+                by_secret
             }
+            Certificate::Files if has_cert_auth => Verification::SystemRoots,
+            Certificate::Secret => by_secret,
             Certificate::Files | Certificate::Automatic | Certificate::Missing => Verification::Off,
         }
     }
@@ -106,7 +112,7 @@ impl Port {
             Certificate::Files
         } else if flags.is_on(self.auto_tls) {
             Certificate::Automatic
-        } else if flags.is_on("quorate-secret-file") {
+        } else if flags.is_on(SECRET) {
             Certificate::Secret
         } else {
             Certificate::Missing

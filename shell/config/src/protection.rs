@@ -200,12 +200,7 @@ impl Settings<'_> {
                 demands.clone(),
                 format!("the port asks for no certificate, so {demands} cannot apply"),
             ),
-            // On the client port, the secret may give way to a public certificate and passwords.
-            (Certificate::Files, None)
-                if port.listen == PEER.listen
-                    && self.flags.is_on(FILE)
-                    && !self.flags.is_on(port.auto_tls) =>
-            {
+            (Certificate::Files, None) if self.flags.is_on(FILE) && !self.flags.is_on(port.auto_tls) => {
                 let cause =
                     format!("{cert_file} takes the peer port from {}, and verifies nobody", self.name(FILE));
                 lacks_ca(cert_file, cause)

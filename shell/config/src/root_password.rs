@@ -25,8 +25,15 @@ const ALLOW_NONE: &str = "ALLOW_NONE_AUTHENTICATION";
 #[derive(Clone)]
 pub enum RootPassword {
     Flag(PathBuf),
-    FileVariable(PathBuf),
-    Variable(String),
+    /// `allows_none` is true if `ALLOW_NONE_AUTHENTICATION` permits an open cluster.
+    FileVariable {
+        path: PathBuf,
+        allows_none: bool,
+    },
+    Variable {
+        text: String,
+        allows_none: bool,
+    },
     /// The variable of this name is set, and has no value.
     EmptyVariable(&'static str),
 }
@@ -41,20 +48,34 @@ impl RootPassword {
             find(ALLOW_NONE).is_some_and(|value| ["yes", "true", "1"].contains(&&*value.to_lowercase()));
 
         match (find(ROOT_PASSWORD_FILE), find(ROOT_PASSWORD)) {
-            (Some(path), _) if !path.is_empty() => Some(RootPassword::FileVariable(path.into())),
-            (_, Some(text)) if !text.is_empty() => Some(RootPassword::Variable(text.into())),
+            (Some(path), _) if !path.is_empty() => {
+                Some(RootPassword::FileVariable { path: path.into(), allows_none })
+            }
+            (_, Some(text)) if !text.is_empty() => {
+                Some(RootPassword::Variable { text: text.into(), allows_none })
+            }
             (Some(_), _) if !allows_none => Some(RootPassword::EmptyVariable(ROOT_PASSWORD_FILE)),
             (_, Some(_)) if !allows_none => Some(RootPassword::EmptyVariable(ROOT_PASSWORD)),
             _ => None,
         }
     }
 
+    /// True if the member does not start in a cluster that has held keys, and has never enabled authentication. Other
+    /// images leave such a cluster open in spite of their variables, so its clients may have no login.
+    pub fn refuses_open_cluster(&self) -> bool {
+        matches!(
+            self,
+            RootPassword::FileVariable { allows_none: false, .. }
+                | RootPassword::Variable { allows_none: false, .. }
+        )
+    }
+
     /// # Errors
     /// The text names the source and the cause, and not the password.
     pub fn read(&self) -> Result<String, String> {
         let password = match self {
-            RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_password_file(path),
-            RootPassword::Variable(text) => Ok(text.clone()),
+            RootPassword::Flag(path) | RootPassword::FileVariable { path, .. } => read_password_file(path),
+            RootPassword::Variable { text, .. } => Ok(text.clone()),
             RootPassword::EmptyVariable(name) => {
                 return Err(format!(
                     "{name} is empty; give it a value, or unset it to run without a password"
@@ -115,8 +136,8 @@ impl fmt::Debug for RootPassword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RootPassword::Flag(_) => write!(f, "the file of --{PASSWORD_FILE}"),
-            RootPassword::FileVariable(_) => write!(f, "the file of {ROOT_PASSWORD_FILE}"),
-            RootPassword::Variable(_) => f.write_str(ROOT_PASSWORD),
+            RootPassword::FileVariable { .. } => write!(f, "the file of {ROOT_PASSWORD_FILE}"),
+            RootPassword::Variable { .. } => f.write_str(ROOT_PASSWORD),
             RootPassword::EmptyVariable(name) => f.write_str(name),
         }
     }

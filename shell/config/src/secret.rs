@@ -1,7 +1,7 @@
 //! The settings of `--quorate-secret-file`, and the defaults that it changes.
 //!
-//! A port with certificate flags keeps those. A port with automatic TLS shows the secret's certificates and verifies
-//! nobody, which lets a running cluster move to a secret.
+//! A port presents its certificate files if it has any. The secret still decides who may connect, unless the port has a CA
+//! file. A port with automatic TLS verifies nobody, which lets a running cluster move to a secret.
 
 use crate::{
     flags::{Flags, Value},
@@ -11,7 +11,7 @@ use crate::{
 use notation::Url;
 use std::path::PathBuf;
 
-pub(super) const FILE: &str = "quorate-secret-file";
+pub(super) const FILE: &str = crate::port::SECRET;
 pub(super) const PASSWORD_FILE: &str = "quorate-root-password-file";
 const HOSTS: &str = "quorate-secret-hosts";
 

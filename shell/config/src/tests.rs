@@ -171,8 +171,9 @@ fn a_member_may_report_an_older_release() {
     for (line, release) in [
         ("", "3.7.5"),
         ("--quorate-cluster-version-max 3.7", "3.7.5"),
-        ("--quorate-cluster-version-max=3.6", "3.6.0"),
-        ("--quorate-cluster-version-max 3.4", "3.4.0"),
+        ("--quorate-cluster-version-max=3.6", "3.6.18"),
+        ("--quorate-cluster-version-max=3.5", "3.5.37"),
+        ("--quorate-cluster-version-max 3.4", "3.4.45"),
     ] {
         assert_eq!(config(line).cluster.release.to_string(), release, "{line}");
     }

@@ -3,13 +3,14 @@
 use super::{build::build, compaction::Mode, invalid::refuse, *};
 use logging::{Format, JOURNAL, Level, Rotation, Settings};
 use notation::{quote, quote_list};
-use state::{Version, version::SERVER};
+use state::{
+    Version,
+    version::{CAPPED, SERVER},
+};
 
 const CLIENT_MEMORY_BYTES_MIN: u64 = 1 << 20;
 const ELECTION_MS_MAX: u64 = 50_000;
 const LOG_DEFAULT: &str = "default";
-/// The older releases that a member can report as its version.
-const RELEASES_BELOW: [Version; 3] = [Version::new(3, 4), Version::new(3, 5), Version::new(3, 6)];
 const SAMPLING_RATE_MAX: i64 = 1_000_000;
 
 pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
@@ -301,7 +302,7 @@ fn release(flags: &Flags) -> Result<Version, Invalid> {
         return Ok(SERVER);
     }
 
-    let known = RELEASES_BELOW.iter().find(|release| release.short() == given);
+    let known = CAPPED.iter().find(|release| release.short() == given);
     known.copied().ok_or_else(|| {
         Invalid::Flag(format!(
             "--quorate-cluster-version-max must be one of: 3.4, 3.5, 3.6, 3.7 (set to {})",

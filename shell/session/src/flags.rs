@@ -38,7 +38,7 @@ pub static GLOBAL: [Flag; 22] = [
     Flag::string(
         "secret-file",
         "",
-        "the cluster's secret, instead of --cacert, --cert and --key; acts as root",
+        "the cluster's secret, instead of --cert and --key, and the default CA; acts as root",
     ),
     Flag::string("auth-jwt-token", "", "token to authenticate with, instead of a user and password"),
     Flag::string("user", "", "name[:password] to authenticate with; prompts for a missing password"),

@@ -297,21 +297,21 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     let key = file("key");
     let authorities = file("cacert");
 
-    let given = certificate.is_some() || key.is_some() || authorities.is_some();
+    let has_pair = certificate.is_some() || key.is_some();
     let identity = if prefix.is_empty() { identity(flags)? } else { None };
-    if given && identity.is_some() {
-        return Err(Failure::new(exit::BAD_ARGS, "give either --secret-file, or --cacert, --cert and --key"));
+    if has_pair && identity.is_some() {
+        return Err(Failure::new(exit::BAD_ARGS, "give either --secret-file, or --cert and --key"));
     }
 
     // Only the discovered endpoints are verified against the discovery domain. The destination of `make-mirror`, whose
     // flags have the prefix `dest-`, is not.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
-    let given = given || identity.is_some() || server_name.is_some();
+    let given = has_pair || authorities.is_some() || identity.is_some() || server_name.is_some();
     if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {
         return Ok(None);
     }
 
-    let pair = (certificate.is_some() || key.is_some())
+    let pair = has_pair
         .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
     let settings = Settings {
         identity,

@@ -2,14 +2,15 @@
 //! once, and not when it has to replace a member.
 
 use crate::{Error, is_initialized};
-use config::{Config, RootPassword};
+use config::{Config, RootPassword, Verification};
+use server::OpenCluster;
 use std::{net::IpAddr, os::unix::fs::PermissionsExt, path::Path, sync::Arc};
 use tls::{
     Settings,
     secret::{Identity, Keyring, Port, Usage, check_host},
 };
 
-/// Gives each port that has no certificate flags its identity. Returns `None` without a secret.
+/// Gives an identity to each port that takes its certificate or its CA from the secret. Returns `None` without a secret.
 pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> {
     let Some(secret) = &config.security.secret else { return Ok(None) };
     let keyring = Keyring::open(&secret.file).map_err(Error::Tls)?;
@@ -21,7 +22,7 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
     for (port, prefix, side) in
         [(Port::Client, "", &mut security.clients), (Port::Peer, "peer-", &mut security.members)]
     {
-        if side.settings.certificate.is_some() {
+        if side.settings.certificate.is_some() && !matches!(side.verification, Verification::Secret { .. }) {
             log::warn!("--{prefix}cert-file is given, so its port does not use the secret");
             continue;
         }
@@ -70,12 +71,16 @@ fn hosts(config: &Config, further: &[String]) -> Vec<String> {
     hosts
 }
 
-/// An unusable variable does not stop a member with data, since it may be left over from another image.
+/// An unusable variable may be left over from another image, so a member with data goes on to see whether it matters.
 pub fn root_password(config: &Config) -> Result<Option<server::RootPassword>, Error> {
     let Some(source) = &config.auth.root_password else { return Ok(None) };
-    let spares_used_cluster = !matches!(source, RootPassword::Flag(_));
+    let open_cluster = match source {
+        RootPassword::Flag(_) => OpenCluster::Close,
+        _ if source.refuses_open_cluster() => OpenCluster::Refuse,
+        _ => OpenCluster::Keep,
+    };
     let text = match source.read() {
-        Err(error) if spares_used_cluster && is_initialized(&config.member) => {
+        Err(error) if open_cluster != OpenCluster::Close && is_initialized(&config.member) => {
             log::warn!(error; "failed to read the root password");
             None
         }
@@ -85,11 +90,11 @@ pub fn root_password(config: &Config) -> Result<Option<server::RootPassword>, Er
     if text.as_ref().is_some_and(|text| text.trim() != text) {
         log::warn!(source:?; "the root password begins or ends with white space, which is part of it");
     }
-    if let RootPassword::Flag(path) | RootPassword::FileVariable(path) = source {
+    if let RootPassword::Flag(path) | RootPassword::FileVariable { path, .. } = source {
         warn_if_public(path);
     }
 
-    Ok(Some(server::RootPassword { text, spares_used_cluster }))
+    Ok(Some(server::RootPassword { text, open_cluster }))
 }
 
 /// Kubernetes mounts secrets readable by every user by default, so this is only a warning.

@@ -27,7 +27,8 @@ pub struct Clients {
 /// Sets up TLS for peers. Fails with etcd's error text if a certificate is missing or a file is unusable.
 pub fn for_peers(config: &Config) -> Result<Members, Error> {
     let urls = &config.listen.peer_urls;
-    let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
+    let mut settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
+    settings.exclude_clients_of(&config.security.clients.settings);
 
     if let Some(pair) = &settings.certificate {
         let suites = settings.cipher_suites.as_slice();

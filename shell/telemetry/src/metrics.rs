@@ -159,6 +159,7 @@ families! {
     secret_uncertified_connections: Labelled<Gauge, 0> = labelled("quorate_secret_uncertified_connections", "On a member with a secret: the open TLS connections of clients that have no certificate.", []),
     certificate_file_unusable: Labelled<Gauge, 0> = labelled("quorate_certificate_file_unusable", "1 while a certificate, key, CA file or revocation list cannot be loaded.", []),
     peer_certificate_refused: Labelled<Gauge, 1> = labelled("quorate_peer_certificate_refused", "1 while this member's own peer certificate fails the checks that it applies to its peers. The label has the reason.", ["detail"]),
+    root_password_ignored: Labelled<Gauge, 0> = labelled("quorate_root_password_ignored", "1 while the root password with which this member was started is not in force.", []),
     secret_signs: Labelled<Gauge, 1> = labelled("quorate_secret_signs", "1 for the secret that signs this member's certificates, and 0 for a secret that the member only trusts.", ["fingerprint"]),
     secret_client_connections: Labelled<Gauge, 1> = labelled("quorate_secret_client_connections", "The open connections of clients whose certificate was issued from this secret.", ["fingerprint"]),
     secret_file_unusable: Labelled<Gauge, 0> = labelled("quorate_secret_file_unusable", "1 while the secret file is missing or invalid, which would make the next start fail.", []),

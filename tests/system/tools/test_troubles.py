@@ -330,15 +330,15 @@ def test_migration(cluster: Patient) -> None:
     cluster.must(["openssl", "req", "-x509", "-nodes", "-newkey", "rsa:1024", "-keyout", "weak.key", "-out", "weak.crt", "-days", "100",
                   "-CA", "ca.crt", "-CAkey", "ca.key", "-subj", "/CN=member", "-addext", "basicConstraints=CA:FALSE",
                   "-addext", "subjectAltName=" + ",".join(f"IP:{host}" for host in cluster.hosts())])
-    cluster["m2"].set("enable-v2=true")
+    cluster["m2"].set("experimental-enable-v2v3=/v2")
     cluster["m3"].set(f"peer-cert-file={weak}", f"peer-key-file={weak.with_suffix('.key')}")
-    cluster["m1"].variables["ETCD_ENABLE_V2"] = "true"
+    cluster["m1"].variables["ETCD_EXPERIMENTAL_ENABLE_V2V3"] = "/v2"
     cluster.launch()
     cluster.ctl("put", "key", "kept")
     found = cluster.await_finding("migrate-certificate", 2, "--migrate")
     assert "critical migrate-setting: Quorate refuses m2's" in found.text and "migration: fix" in found.text, found
     assert "critical migrate-setting" in on_host(cluster["m1"]) and "critical migrate-certificate" in on_host(cluster["m3"])
-    del cluster["m2"].flags["enable-v2"]
+    del cluster["m2"].flags["experimental-enable-v2v3"]
     cluster["m1"].variables, cluster["m3"].flags = {}, usual
     for member in cluster.members.values():
         member.restart()

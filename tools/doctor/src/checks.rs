@@ -67,6 +67,7 @@ const CHECKS: &[Check] = &[
     quorum::size,
     data::versions,
     security::ports,
+    security::root_password,
     security::audit,
     backup::prospect,
     host::past_damage,

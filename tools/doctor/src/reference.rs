@@ -454,6 +454,11 @@ const SECTIONS: &[Section] = &[
                 "Require peer certificates, with [a secret](../secret.md#convert-a-running-cluster) or [your own CA](../tls.md).",
             ),
             finding(
+                "root-password",
+                "A member was started with a root password that is not in force. `root` has another password, or authentication is disabled.",
+                "[Change the password of `root`](../users.md#change-the-root-password), or enable authentication again. Or correct the member's settings.",
+            ),
+            finding(
                 "audit-gaps",
                 "A member has dropped lines of its audit log since it started.",
                 "Free space on the disk of [the audit log](../audit.md#when-lines-are-lost), or move the log to a faster disk.",

@@ -192,7 +192,10 @@ pub fn check_host(process: &Process, now: i64) -> Report {
         config.compaction.auto().map_err(|error| error.to_string())?;
         Ok(config)
     }) {
-        Ok(config) => check_files(process, &config, now, &mut report),
+        Ok(config) => {
+            check_files(process, &config, now, &mut report);
+            check_root_password(&config, &mut report);
+        }
         Err(error) => report.add(refusal("these", &error)),
     }
 
@@ -211,6 +214,18 @@ pub fn check_host(process: &Process, now: i64) -> Report {
     };
     report.migration = Some(Migration { stage, member: None, summary: summary.into(), next });
     report
+}
+
+/// The settings do not show whether authentication was ever enabled, so the operator must look.
+fn check_root_password(config: &Config, report: &mut Report) {
+    let Some(source) = config.auth.root_password.as_ref().filter(|it| it.refuses_open_cluster()) else {
+        return;
+    };
+    let message =
+        format!("Quorate does not start with {source:?} if the cluster has never enabled authentication");
+    let advice = "Run `etcdctl auth status`. If it says false, enable authentication, or keep the cluster open with \
+                  ALLOW_NONE_AUTHENTICATION=yes (docs/users.md, \"Give the password in a variable\").";
+    report.add(Finding::new("migrate-setting", Severity::Warning, message).fix([Step::note(advice)]));
 }
 
 fn check_files(process: &Process, config: &Config, now: i64, report: &mut Report) {

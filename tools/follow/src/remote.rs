@@ -189,13 +189,11 @@ impl Remote {
         hash_of(&client, revision, PEER_HASH_TIMEOUT).await.ok()?
     }
 
-    /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.
+    /// Go's checks follow from its version. Quorate can announce any version, and must be asked.
     async fn apply_checks(&self, client: &Client, status: &pb::StatusResponse) -> ApplyChecks {
         let of_go = ApplyChecks::of_go(&status.version).unwrap_or_default();
         let is_old = |version: &str| Version::parse(version).is_ok_and(|version| version < V3_7);
-        let may_be_quorate = !is_old(&status.version) || status.version.ends_with(".0");
-        let has_new_storage = || !status.storage_version.is_empty() && !is_old(&status.storage_version);
-        if !may_be_quorate || has_new_storage() {
+        if !status.storage_version.is_empty() && !is_old(&status.storage_version) {
             return of_go;
         }
 

@@ -128,7 +128,7 @@ fn a_file_and_variables_are_translated_before_the_log_is_set_up() {
     fs::write(call.dir.join("f"), file).expect("written");
     call.start().until("--debug is deprecated; use --log-level=debug");
 
-    let refused = etcd("").env("ETCD_ENABLE_V2", "true").run();
+    let refused = etcd("").env("ETCD_EXPERIMENTAL_ENABLE_V2V3", "/v2").run();
     assert_eq!(refused.code, Some(1));
-    assert!(refused.stderr.contains("--enable-v2 asks for the v2 API"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("--experimental-enable-v2v3 asks for the v2 API"), "{}", refused.stderr);
 }

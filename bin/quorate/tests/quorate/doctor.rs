@@ -72,12 +72,18 @@ fn settings_are_checked_without_opening_their_log() {
     let site = Site::stopped(0);
     until(&site, "--migrate -- etcd --log-outputs own.log --debug", 0, "--debug is deprecated");
     assert!(!site.dir().join("own.log").exists());
-    std::fs::write(site.dir().join("old.yaml"), "enable-v2: true\n").expect("a file");
+    std::fs::write(site.dir().join("old.yaml"), "proxy: readonly\n").expect("a file");
     until(&site, "--migrate -- --config-file old.yaml", 2, "critical migrate-setting");
     until(&site, "--migrate -- --cert-file none --key-file none", 2, "critical migrate-certificate");
     let checked =
         command("quorate", site.dir(), "doctor --migrate -- --advertise-client-urls http://a:b@c:1").run();
     assert!(checked.stdout.contains("contains a password"), "{}", checked.stdout);
+    let with_password = |more: &str| {
+        let doctor = command("quorate", site.dir(), "doctor --migrate -- --name m1");
+        doctor.env("ETCD_ROOT_PASSWORD", "a").env("ALLOW_NONE_AUTHENTICATION", more).run().stdout
+    };
+    assert!(with_password("").contains("does not start with ETCD_ROOT_PASSWORD if"));
+    assert!(!with_password("yes").contains("ETCD_ROOT_PASSWORD"));
     until(&site, "--migrate --pid 99999999", 128, "no process has the ID");
     until(&site, "-- --name m1", 128, "need --migrate");
 }

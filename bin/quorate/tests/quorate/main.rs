@@ -7,6 +7,7 @@ mod cloned;
 mod console;
 mod doctor;
 mod keys;
+mod learner;
 mod limit;
 mod load;
 mod lock;

@@ -407,3 +407,21 @@ fn a_deleted_user_gets_no_event_through_the_watch_of_another() {
         assert_eq!(revoked.1.next().await.unwrap_err().code(), Some(Code::Unavailable));
     });
 }
+
+#[test]
+fn a_change_of_roles_refuses_no_permitted_watch() {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&key, "k".repeat(64)).unwrap();
+    let pair =
+        Pair::start(&[&format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.path().display())]);
+    run(async {
+        pair.enable_auth().await;
+        let root = log_in(&pair.proxy().await).await;
+        let mut old = watch(&root, "k/", 0).await;
+        root.call(&method::ROLE_ADD, call(), pb::AuthRoleAddRequest { name: "other".into() }).await.unwrap();
+
+        old.0.send(create("other/", 0));
+        assert_eq!(old.1.next().await.unwrap_err().code(), Some(Code::Unavailable));
+        watch(&log_in(&pair.proxy().await).await, "other/", 0).await;
+    });
+}

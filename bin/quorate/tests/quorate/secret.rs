@@ -111,3 +111,47 @@ fn a_client_needs_a_certificate_or_a_password() {
     site.until(&alice, 0, "kept");
     site.until(&line("get key --cacert app/ca.crt --command-timeout 500ms"), 1, "certificate required");
 }
+
+#[test]
+fn an_own_certificate_changes_only_what_the_member_presents() {
+    let mut site = site_with_secret();
+    kit::Certificates::generate(&site.dir().join("own"), &[], None).unwrap();
+    let flags =
+        "--quorate-secret-file secret --cert-file own/cert.pem --key-file own/key.pem --bcrypt-cost 4";
+    site.member(1).client_urls = vec!["unixs://localhost:11".to_owned()];
+    site.start(1, flags);
+    let line = |words: &str| format!("{words} --endpoints unixs://localhost:11 --cacert own/ca.pem");
+    site.until(&line("put key kept --secret-file secret"), 0, "OK");
+    site.until(&line("get key --command-timeout 500ms"), 1, "certificate required");
+
+    site.kill(&[1]);
+    site.start(1, &format!("{flags} --auto-tls"));
+    site.until(&line("get key"), 0, "kept");
+
+    fs::write(site.dir().join("password"), "first").unwrap();
+    site.kill(&[1]);
+    site.start(1, &format!("{flags} --quorate-root-password-file password"));
+    site.until(&line("get key --user root:first"), 0, "kept");
+}
+
+#[test]
+fn a_replaced_password_is_reported_until_root_has_it() {
+    let mut site = Site::stopped(1);
+    for password in ["leaked", "fresh"] {
+        fs::write(site.dir().join("password"), password).unwrap();
+        site.start(1, "--quorate-root-password-file password --bcrypt-cost 4");
+        site.until("put key value --user root:leaked @1", 0, "OK");
+        if password == "leaked" {
+            site.kill(&[1]);
+        }
+    }
+    site.until("doctor --user root:leaked @1", 1, "warning root-password");
+    assert_eq!(site.member(1).logged_from(0).matches("because root has another password").count(), 1);
+
+    let change = "user passwd root --interactive=false --user root:leaked --endpoints unix://localhost:11";
+    let mut change = command("etcdctl", site.dir(), change);
+    change.command.stdin(fs::File::open(site.dir().join("password")).unwrap());
+    assert_eq!(change.run().code, Some(0));
+    let is_ignored = || site.endpoint(11).metrics().unwrap().value("quorate_root_password_ignored");
+    kit::wait::until(|| (is_ignored() == Some(0.0)).then_some(()).ok_or("it is still reported")).unwrap();
+}

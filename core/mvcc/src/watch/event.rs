@@ -41,6 +41,10 @@ pub struct EventId {
 }
 
 impl Event {
+    pub(super) fn revision(&self) -> i64 {
+        self.at.main
+    }
+
     /// Builds the event for a change. `prev` is the key's previous `KeyValue`, encoded, if the event is to include it.
     #[inline]
     pub(super) fn new(change: &Change, prev: Option<Bytes>) -> Event {

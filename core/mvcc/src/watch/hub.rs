@@ -83,6 +83,8 @@ struct Watcher {
     /// The start revision that the client has requested, or 0. The watcher gets no progress notifications until the store
     /// reaches it.
     start: i64,
+    /// The lowest revision from which the client may resume this watcher, judged by the responses for this watcher alone.
+    resumes_at: i64,
     fragment: bool,
     progress_notify: bool,
     state: WatcherState,
@@ -116,6 +118,12 @@ impl Watcher {
     fn receive(&mut self, events: Events, revision: i64) -> Delivery {
         self.advance_to(revision + 1);
         self.sent = true;
+        // clientv3 resumes after its last event, which may lie below `revision`.
+        if let Events::Loaded(events) = &events
+            && let Some(last) = events.last()
+        {
+            self.resumes_at = last.revision() + 1;
+        }
         Delivery::Events {
             stream: self.stream,
             watch_id: self.watch_id,
@@ -123,6 +131,12 @@ impl Watcher {
             fragment: self.fragment,
             events,
         }
+    }
+
+    /// Returns a progress notification for this watcher, which must be synced.
+    fn report(&mut self, revision: i64) -> Delivery {
+        self.resumes_at = revision + 1;
+        Delivery::Progress { stream: self.stream, watch_id: self.watch_id, revision }
     }
 
     /// Marks a synced watcher as lagging: it reads from history, starting at `revision` or at its own next revision if
@@ -362,6 +376,7 @@ impl Hub {
             selection: Selection { range: request.range, filters: request.filters, prev_kv: request.prev_kv },
             next: start,
             start: request.start_revision,
+            resumes_at: if request.start_revision == 0 { revision } else { start },
             fragment: request.fragment,
             progress_notify: request.progress_notify,
             state: WatcherState::Behind,
@@ -428,8 +443,9 @@ impl Hub {
     /// Responds to a progress request. The request is dropped if the stream is blocked, has no watchers, or has a
     /// watcher that is not synced or starts after `revision`.
     pub fn progress(&mut self, stream_id: StreamId, revision: i64) {
-        let Some(stream) = self.streams.get(&stream_id) else { return };
+        let Some(stream) = self.streams.get_mut(&stream_id) else { return };
         if !stream.is_blocked() && stream.has_reached(revision) {
+            stream.reported = Some(Position { revision, key: self.next_key });
             self.out.push(Delivery::Progress { stream: stream_id, watch_id: -1, revision });
         }
     }
@@ -445,10 +461,30 @@ impl Hub {
                 watcher.progress_notify && watcher.state == WatcherState::Synced && revision >= watcher.start;
 
             if due && quiet && !stream.is_blocked() {
-                let watch_id = watcher.watch_id;
-                self.out.push(Delivery::Progress { stream: stream_id, watch_id, revision });
+                self.out.push(watcher.report(revision));
             }
         }
+    }
+
+    /// Queues a progress notification for each of a stream's synced watchers whose client would resume it below `compacted`.
+    /// Visits at most [`WATCHERS_PER_SLICE`] watchers from the ID `first` on, and returns the ID at which to continue.
+    pub fn report_if_compacted(
+        &mut self,
+        id: StreamId,
+        first: i64,
+        compacted: i64,
+        revision: i64,
+    ) -> Option<i64> {
+        let stream = self.streams.get(&id)?;
+        let mut keys = stream.watchers.range(first..);
+        for (_, key) in keys.by_ref().take(WATCHERS_PER_SLICE) {
+            let Some(watcher) = self.watchers.get_mut(key) else { continue };
+            let by_stream = stream.reported.filter(|it| *key < it.key).map_or(0, |it| it.revision + 1);
+            if watcher.state == WatcherState::Synced && watcher.resumes_at.max(by_stream) < compacted {
+                self.out.push(watcher.report(revision));
+            }
+        }
+        keys.next().map(|(watch_id, _)| *watch_id)
     }
 
     /// Queues the changes of one applied entry, which share a revision, for the synced watchers that match them.

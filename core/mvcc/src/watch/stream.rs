@@ -49,6 +49,8 @@ pub(super) struct Stream {
     pub synced_count: usize,
     /// The requested start revisions that lay in the future when their watchers were created.
     pub future_starts: BTreeSet<Position>,
+    /// The revision of the last progress notification for the whole stream. It applies to the watchers below its key.
+    pub reported: Option<Position>,
     /// The lagging watchers, which wait for past events. They are ordered by the next revision that they need.
     behind: BTreeSet<Position>,
     next_id: i64,

@@ -59,9 +59,8 @@ impl Server {
 
         if !self.is_serving
             && self.rights.clients.opens_port()
-            && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))
+            && self.root_setup.as_ref().is_none_or(|setup| setup.is_settled(&self.member))
         {
-            self.root_setup = None;
             self.is_serving = true;
             self.update_standing();
             driver.execute(Output::AcceptClients);

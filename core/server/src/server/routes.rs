@@ -143,7 +143,7 @@ impl Server {
     /// repair or has yet to set the root password, because it then has no users to check the caller against.
     pub fn is_root(&mut self, origin: &Origin, http: &HttpRequest) -> bool {
         self.rights.has_data
-            && self.root_setup.is_none()
+            && !self.awaits_root()
             && self.with_api(|api, cx| api.check_role(Role::Root, origin, http, cx)).is_ok()
     }
 

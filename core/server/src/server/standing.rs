@@ -20,7 +20,7 @@ impl Server {
             is_stale: self.is_stale,
             is_verified: self.upkeep.may_serve(),
             is_published: self.member.is_published(),
-            awaits_root: self.root_setup.is_some(),
+            awaits_root: self.awaits_root(),
         });
         if standing != self.standing {
             self.enter(standing);

@@ -1,4 +1,4 @@
-//! The memory of watches: shared events, large revisions in chunks, and the limit on watchers. All times are simulated.
+//! The memory of watches: shared events, large revisions in chunks, and the limit on watchers; and their end at a stop. All times are simulated.
 
 use crate::{
     links::Links,
@@ -110,4 +110,47 @@ fn a_stream_outlasts_a_compaction_of_its_events_for_a_bounded_time() {
     assert_eq!(counts, [KEYS, 1, 1]);
 
     assert!(links.finish::<()>(stopped, 300_000).unwrap_err().contains("not read in time"));
+}
+
+#[test]
+fn a_stop_tells_only_the_watchers_that_would_resume_below_the_compaction() {
+    const QUIET: usize = 1500;
+    let request = |union| pb::WatchRequest { request_union: Some(union) };
+    let of = |prefix: &str, start_revision| {
+        let pb::RangeRequest { key, range_end, .. } = list(prefix);
+        request(RequestUnion::CreateRequest(pb::WatchCreateRequest {
+            key,
+            range_end,
+            start_revision,
+            ..Default::default()
+        }))
+    };
+
+    let mut links = start(64 << 20);
+    let [quiet, early, busy, asking] =
+        ["q", "e", "k", "q"].map(|prefix| watch(&mut links, FAST, &of(prefix, 0)));
+    (1..QUIET).for_each(|_| links.send(quiet, &of("q", 0)));
+    fill(&mut links, "e", 1, 1);
+    fill(&mut links, "k", 300, 1);
+    let caught_up = watch(&mut links, FAST, &of("e", 1));
+    links.send(asking, &request(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})));
+    links.run(100);
+    // The notification for the whole stream does not cover this later watcher.
+    links.send(asking, &of("q", 2));
+    let future = watch(&mut links, FAST, &of("q", 100));
+    links.run(100);
+    let compaction = links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: 5, physical: true });
+    links.finish::<()>(compaction, 1000).unwrap();
+
+    let watches = [quiet, early, caught_up, asking, busy, future];
+    let before = watches.map(|watch| links.outputs[&watch].messages.len());
+    links.server.shut_down();
+    links.run(200);
+    for ((watch, before), count) in watches.into_iter().zip(before).zip([QUIET, 1, 1, 1, 0, 0]) {
+        let told = links.messages::<pb::WatchResponse>(watch).split_off(before);
+        assert_eq!(told.len(), count, "{watch:?}");
+        assert!(
+            told.iter().all(|it| it.header.unwrap().revision == 5 && it.events.is_empty() && !it.canceled)
+        );
+    }
 }

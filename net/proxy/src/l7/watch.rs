@@ -13,7 +13,7 @@ mod watcher;
 
 use super::store::Store;
 use crate::serve::{
-    grpc::{Caller, Requests, is_transient, stream_status},
+    grpc::{Caller, Requests, is_transient, upstream_status},
     outbox::Outbox,
 };
 use broadcast::Broadcasts;
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tonic::Status;
 use turns::Turns;
-use watcher::{Stream, Watcher};
+use watcher::{Stream, Watcher, needs_new_token};
 
 pub struct Watches {
     store: Arc<Store>,
@@ -105,7 +105,10 @@ impl Session<'_> {
         let is_empty_range = !end.is_empty() && end <= key && end.as_ref() != b"\0";
         match self.check_permission(key, end).await {
             // A refusal is final for the client, but it resumes a stream that has failed.
-            Err(error) if is_transient(&error) => return Err(stream_status(&error)),
+            Err(error) if is_transient(&error) || needs_new_token(&error) => {
+                self.watches.broadcasts.lock().report_progress(self.stream.outbox.id());
+                return Err(Status::unavailable(upstream_status(&error).message()));
+            }
             Err(error) => self.stream.refuse(&error.to_string()),
             Ok(_) if is_empty_range => self.stream.refuse(""),
             Ok(now) => {

@@ -335,3 +335,35 @@ fn a_member_checks_its_own_peer_certificate_at_each_load() {
         assert_eq!(check.refusal(), refusal);
     }
 }
+
+#[test]
+fn a_peer_needs_a_host_if_only_that_tells_it_from_an_application() {
+    let [ca, other] = ["ca", "other"].map(Ca::new);
+    let [member, application] = [1, 2].map(|serial| Host::new(&ca, serial, &ca.pem()));
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "app");
+    application
+        .files
+        .write("cert", &encode("CERTIFICATE", params.signed_by(&key, &ca.issuer()).unwrap().der()));
+    application.files.write("key", &encode("PRIVATE KEY", &key.serialize_der()));
+
+    let own = member.acceptor.settings();
+    let admits = |mut peers: Settings, clients_ca: &str| {
+        member.files.write("clients", clients_ca);
+        peers.exclude_clients_of(&Settings {
+            ca_file: Some(member.files.0.path().join("clients")),
+            ..Settings::default()
+        });
+        let acceptor = Acceptor::new(peers).unwrap();
+        [&member, &application].map(|host| chains(&host.connector, &acceptor).is_ok())
+    };
+    assert_eq!(admits(own.clone(), &(other.pem() + &ca.pem())), [true, false]);
+    assert_eq!(admits(own.clone(), &other.pem()), [true, true]);
+    let client_certificate = application.acceptor.settings().certificate.clone();
+    assert_eq!(admits(Settings { client_certificate, ..own.clone() }, &ca.pem()), [true, true]);
+    assert_eq!(
+        admits(Settings { allowed_names: vec!["app".into()], ..own.clone() }, &ca.pem()),
+        [false, true]
+    );
+}

@@ -26,6 +26,9 @@
     (and (not $client.secureTransport) (or $client.existingSecret $client.enableAuthentication))
   "auth.client.secureTransport needs auth.client.existingSecret, or the secret of auth.peer.secureTransport"
     (and $client.secureTransport (not $client.existingSecret) (not $s.hasSecret))
+  "the secret of auth.peer.secureTransport also guards the client port, and auth.client.existingSecret brings no other check: set auth.rbac.create or auth.client.enableAuthentication, or admit every client with ETCD_AUTO_TLS=true in extraEnvVars"
+    (and $s.hasSecret $client.existingSecret (not $s.hasPassword) (not $s.demandsCertificates)
+      (not (has "ETCD_AUTO_TLS" $s.extraNames)) (not (has "ETCD_TRUSTED_CA_FILE" $s.extraNames)))
   "auth.secret has no effect while auth.peer.secureTransport is false"
     (and (not $s.hasSecret) (or $v.auth.secret.existingSecret $v.auth.secret.hosts))
   "backup.url is missing beside the other values of backup"

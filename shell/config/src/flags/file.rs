@@ -244,6 +244,7 @@ fn flag_text(row: &Row, json: &Json) -> Option<String> {
         (_, Json::Number(count)) if row.name == "auto-compaction-retention" => Some(count.to_string()),
         _ if !row.is_own() => None,
         (Kind::Duration, Json::Number(number)) => Some(number.to_string()),
+        (Kind::TextSet, Json::String(text)) => Some(text.clone()),
         (Kind::Text, Json::Number(version)) if version.is_f64() => Some(version.to_string()),
         _ => None,
     }

@@ -208,6 +208,12 @@ fn an_ignored_setting_starts_if_it_is_off_or_in_force_anyway() {
 }
 
 #[test]
+fn only_a_boolean_can_be_meant_for_a_switch() {
+    starts(&["ETCD_CLIENT_CERT_PATH=/etc/app/client.crt"], "");
+    is_refused(&["ETCD_CLIENT_CERT_PATH=True"], "", "ETCD_CLIENT_CERT_PATH", "set ETCD_CLIENT_CERT_AUTH");
+}
+
+#[test]
 fn the_secret_must_be_able_to_protect_its_ports() {
     let secret = name(SECRET);
     is_refused(&["--quorate-secret-file="], "", secret, "give a path");
@@ -221,6 +227,8 @@ fn the_secret_must_be_able_to_protect_its_ports() {
     is_refused(&[SECRET, hosts], "", name(hosts), "add --client-cert-auth");
     starts(&[SECRET, hosts, "--client-cert-auth --client-crl-file=a --peer-client-cert-auth"], "");
     starts(&[SECRET, TLS, PAIR], "");
+    starts(&[SECRET, TLS, PAIR, hosts, "--client-cert-auth"], "");
+    is_refused(&[SECRET, TLS, PAIR, hosts], "", name(hosts), "add --client-cert-auth");
     starts(&[SECRET, TLS, TLS_PEERS, MUTUAL, MUTUAL_PEERS], "");
 }
 

@@ -109,6 +109,7 @@ impl Shell {
         observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
         observe::gauges(metrics, server.member(), &clients.rpc, config);
         metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
+        metrics.root_password_ignored.with([]).set(i64::from(server.ignores_root_password()));
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now());
         auto::observe(server.autopilot(), metrics);
         damage::observe(server, metrics);

@@ -83,6 +83,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "quorate_secret_client_connections",
             "quorate_secret_uncertified_connections",
             "quorate_secret_file_unusable",
+            "quorate_root_password_ignored",
         ],
     ),
     (

@@ -122,6 +122,18 @@ def test_policy(chart) -> None:
     expect("set networkPolicy.enabled", render("networkPolicy.allowExternal=false", check=False))
 
 
+def test_open_clusters(chart) -> None:
+    """A client port stays open beside a password or the secret only if the values say so."""
+    assert "ALLOW_NONE_AUTHENTICATION" not in render()
+    expect('ALLOW_NONE_AUTHENTICATION: "yes"', render("auth.rbac.keepOpenCluster=true"))
+
+    own = ["auth.client.secureTransport=true", "auth.client.existingSecret=c"]
+    expect("ETCD_AUTO_TLS", render(*own))
+    own += ["auth.rbac.create=false", "auth.rbac.existingSecret="]
+    expect("also guards the client port", render(*own, check=False))
+    assert "ETCD_AUTO_TLS" not in render(*own, "auth.client.enableAuthentication=true")
+
+
 def test_complete_values(chart) -> None:
     """Incomplete or contradictory values are refused, and both packed charts render the examples alike."""
     error = render("complete=true", check=False)

@@ -1,4 +1,4 @@
-//! Checks the dates of certificates, and finds ports without authentication.
+//! Checks the dates of certificates, and finds ports without authentication and root passwords without effect.
 
 use std::net::IpAddr;
 
@@ -241,6 +241,25 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
 
         report
             .add(finding.about(open.iter().map(|(member, _)| *member)).figure(open.len() as f64, "members"));
+    }
+}
+
+pub fn root_password(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let (cause, words) = match survey.needs_user {
+        Some(false) => ("authentication is disabled", "etcdctl auth enable"),
+        _ => ("root has another password", "etcdctl user passwd root"),
+    };
+    let ignoring =
+        survey.answering().filter(|(_, it)| it.last.metric("quorate_root_password_ignored") == Some(1.0));
+    for (member, _) in ignoring {
+        let message =
+            format!("the root password in the settings of {} is not in force: {cause}", member.label());
+        let advice =
+            Step::note("Or correct the member's root password, or remove it, and restart the member.");
+        let command = shell.run(words, &survey.endpoints()).only("To put it in force:");
+        report.add(
+            Finding::new("root-password", Severity::Warning, message).about([member]).fix([command, advice]),
+        );
     }
 }
 

@@ -60,9 +60,9 @@ fn flags_pass_through_the_parser_of_the_server() {
         "--experimental-initial-corrupt-check --listen-client-urls http://127.0.0.1:1",
     );
     assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("InitialCorruptCheck"));
-    set_flags(&mut survey, &[2], "--enable-v2 --config-file /missing");
+    set_flags(&mut survey, &[2], "--proxy=on --config-file /missing");
     assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("in its configuration file"));
-    for flags in ["--enable-v2", "--unheard-of"] {
+    for flags in ["--proxy=on", "--unheard-of"] {
         set_flags(&mut survey, &[3], flags);
         expect(&survey, Stage::Blocked, None, &["migrate-setting"]);
     }

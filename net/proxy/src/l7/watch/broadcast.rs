@@ -283,7 +283,7 @@ impl Table {
     }
 
     /// Tells each watcher of a stream that is about to end where to resume. Its last event may be compacted.
-    fn report_progress(&self, stream: u64) {
+    pub fn report_progress(&self, stream: u64) {
         for (key, place) in self.places.range((stream, 0)..=(stream, i64::MAX)) {
             match place {
                 Place::Broadcast(number) => self.broadcasts[number].watchers[key].report_progress(),
@@ -295,9 +295,8 @@ impl Table {
 
     /// Handles the end of an upstream watch.
     fn end(&mut self, number: WatchNumber, last: &Notification) {
-        if last.is_refused {
-            let running =
-                self.broadcasts[&number].watchers.iter().filter(|(_, it)| it.phase == Phase::Confirmed);
+        if let Some(error) = last.close_error.as_ref().filter(|_| last.is_refused) {
+            let running = self.broadcasts[&number].watchers.iter().filter(|(_, it)| it.retries_after(error));
             let streams = BTreeSet::from_iter(running.map(|((stream, _), _)| *stream));
             streams.into_iter().for_each(|stream| self.report_progress(stream));
         }
@@ -318,11 +317,9 @@ impl Table {
 
 fn report_end(watcher: &mut Watcher, last: &Notification) {
     match &last.close_error {
-        Some(error) if last.is_refused && watcher.phase != Phase::Confirmed => {
+        Some(error) if last.is_refused && !watcher.retries_after(error) => {
             watcher.stream.refuse(&error.to_string())
         }
-        // A watch that was running is refused because its token has expired or lost the permission. The client logs in again and resumes.
-        // If the cause remains, the new watch is refused at its creation.
         Some(error) if last.is_refused => watcher.stream.outbox.end(Status::unavailable(error.to_string())),
         Some(error) => watcher.stream.outbox.end(stream_status(error)),
         None => {

@@ -3,7 +3,7 @@
 use super::source::{Range, Token, revision};
 use crate::serve::outbox::{Message, Outbox, TOTAL};
 use bytes::Bytes;
-use client::watch::Notification;
+use client::{Error, EtcdError, watch::Notification};
 use proto::{
     etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse, watch_create_request::FilterType},
     mvccpb::{Event, event::EventType},
@@ -13,6 +13,12 @@ use tokio::sync::mpsc;
 
 /// The watch ID in the response to a refused create request.
 const NO_WATCH: i64 = -1;
+
+/// True if a member has refused a JWT only because roles have changed since the login. That says nothing about the
+/// permission. A refused watch has no status, only the text of one.
+pub fn needs_new_token(error: &Error) -> bool {
+    error.to_string().ends_with(EtcdError::OldAuthRevision.message())
+}
 
 /// A client's watch stream, shared by all of its watchers.
 pub struct Stream {
@@ -121,6 +127,12 @@ impl Watcher {
             self.id,
             &WatchResponse { header: Some(header), created: true, ..WatchResponse::default() },
         );
+    }
+
+    /// True if a member's refusal of this watch ends the client's stream, so that the client logs in again and resumes. If the
+    /// permission is gone, the new watch is refused at its creation.
+    pub fn retries_after(&self, refusal: &Error) -> bool {
+        self.phase == Phase::Confirmed || needs_new_token(refusal)
     }
 
     /// Moves the watcher to a compacted revision. Returns false if it may have missed events before that.

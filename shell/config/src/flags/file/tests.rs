@@ -156,3 +156,16 @@ fn our_own_settings_take_days_and_an_unquoted_version() {
     assert_eq!(flags.duration("quorate-reclaim"), GoDuration::from_secs(36 * 3600));
     assert_eq!(flags.text("quorate-cluster-version-max"), "3.5");
 }
+
+#[test]
+fn our_own_lists_may_have_commas() {
+    for row in table::flags().filter(|row| row.is_own() && matches!(row.kind.empty(), Value::Texts(_))) {
+        for value in ["a,b", "'a, b'", "[a, b]"] {
+            assert_eq!(
+                parse(&format!("{}: {value}", row.name)).unwrap().texts(row.name),
+                ["a", "b"],
+                "{value}"
+            );
+        }
+    }
+}

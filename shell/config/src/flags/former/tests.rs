@@ -128,7 +128,6 @@ fn contradicting_names_are_refused() {
 #[test]
 fn a_removed_feature_is_refused_only_if_it_is_asked_for() {
     for (line, start) in [
-        ("--enable-v2", "--enable-v2 asks for the v2 API"),
         ("--experimental-enable-v2v3=/v2", "--experimental-enable-v2v3 asks for the v2 API"),
         ("--proxy=on", "--proxy asks for the v2 proxy"),
         ("--proxy readonly", "--proxy asks for the v2 proxy"),
@@ -136,7 +135,7 @@ fn a_removed_feature_is_refused_only_if_it_is_asked_for() {
         assert!(outcome(line).expect_err(line).to_string().starts_with(start), "{line}");
     }
     for line in [
-        "--enable-v2=false",
+        "--enable-v2",
         "--experimental-enable-v2v3=",
         "--proxy off",
         "--proxy-failure-wait 5000",

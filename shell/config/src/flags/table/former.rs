@@ -73,7 +73,8 @@ pub const FLAGS: &[Former] = &[
     former("debug", Bool, Implies("log-level", "debug")),
     former("log-output", TextSet, Fallback("log-outputs")),
 
-    former("enable-v2", Bool, V2_API),
+    // The start refuses data that the v2 API has written. The emulation stores v3 keys, which it cannot recognize.
+    former("enable-v2", Bool, NoEffect("the v2 API was removed, so its clients must use the v3 API")),
     former("experimental-enable-v2v3", Text, V2_API),
     former("proxy", Text, Removed { feature: "the v2 proxy", instead: "run `etcd grpc-proxy` or `etcd gateway`" }),
 
