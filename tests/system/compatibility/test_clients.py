@@ -45,6 +45,13 @@ def test_patroni(host, programs, server):
 
 
 @pytest.mark.clients
+def test_patroni_beside_a_standby(host, programs):
+    """Patroni keeps its primary through twenty restarts of members, one of which is a learner."""
+    host.members(programs.server("ours"), "--members", 3, "--tls")
+    host.run(tool("patroni/bin/python"), CONFORMANCE / "patroni/standby.py", PORT, programs.server("ours"))
+
+
+@pytest.mark.clients
 @pytest.mark.parametrize("options", [[], ["-proxy", f"127.0.0.1:{PORT}", "-timeouts", 2000]], ids=["direct", "proxy"])
 def test_once(host, programs, options):
     """No write of Go's client happens twice when thousands time out, also through the gRPC proxy."""
