@@ -202,9 +202,9 @@ impl Env<'_> {
     }
 
     /// Refuses a write that would exceed the quota, and raises the NOSPACE alarm. While authentication is on, only a
-    /// known user can raise the alarm.
+    /// known user can raise the alarm. A learner raises none, so it leaves the check to the leader.
     pub fn check_quota(&mut self, call: &Call, cost: u64) -> Result<(), Status> {
-        if self.member.has_room(cost) {
+        if self.member.has_room(cost) || self.member.is_learner() {
             return Ok(());
         }
         if self.caller(&call.credentials).is_ok_and(|caller| !self.is_stranger(&caller)) {

@@ -223,7 +223,7 @@ fn status_response(env: &Env<'_>) -> pb::StatusResponse {
         raft_applied_index: member.applied_index().0,
         errors,
         db_size_in_use: state.read_tx().size_in_use() as i64,
-        is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
+        is_learner: member.is_learner(),
         storage_version: state.storage_version().map(|v| v.to_string()).unwrap_or_default(),
         db_size_quota: env.config.reported_quota,
         downgrade_info: Some(pb::DowngradeInfo {

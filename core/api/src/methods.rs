@@ -62,8 +62,7 @@ pub fn makes_later_requests(rpc: Rpc) -> bool {
 /// The clients of the JSON gateway, such as Patroni, stay with a member that answers. So a learner serves them like any
 /// follower. It has caught up by then, since its port opens only after it has applied an entry of its own.
 pub fn check_learner(id: CallId, rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Status> {
-    let own = member.settings().member_id;
-    if id.is_json() || member.state().members().get(own).is_none_or(|member| !member.is_learner) {
+    if !member.is_learner() || id.is_json() {
         return Ok(());
     }
 

@@ -118,6 +118,11 @@ impl RootSetup {
         }
     }
 
+    /// True until a linearizable read, or the local state, has shown that the member need not exit.
+    pub fn may_refuse(&self, member: &Member) -> bool {
+        self.password.open_cluster == OpenCluster::Refuse && !self.is_settled(member)
+    }
+
     pub fn is_ignored(&self) -> bool {
         self.is_ignored
     }
@@ -182,8 +187,12 @@ impl RootSetup {
     pub fn tick(&mut self, member: &mut Member, now: Time) -> Result<Option<SecretJob>, Fault> {
         match self.phase {
             _ if self.is_settled(member) => {}
-            Phase::Current if self.open_cluster(member) == OpenCluster::Refuse => {
-                return Err(Fault::OpenCluster);
+            Phase::Current if self.may_refuse(member) => {
+                self.password.open_cluster = self.open_cluster(member);
+                if self.may_refuse(member) {
+                    return Err(Fault::OpenCluster);
+                }
+                self.phase = Phase::Idle;
             }
             Phase::Reading | Phase::Computing(_) => {}
             Phase::Resting { revision, until }

@@ -65,6 +65,8 @@ pub fn check_protections(given: &Flags) -> Result<(), Unprotected> {
 pub struct Inspection {
     /// One warning for each setting of etcd 3.4 to 3.6 that has a successor, or no effect.
     pub former: Vec<String>,
+    /// True with `--enable-v2`, which Quorate ignores, and Go etcd up to 3.5 does not.
+    pub serves_v2: bool,
     pub config: Result<Config, Invalid>,
 }
 
@@ -87,9 +89,10 @@ pub fn inspect(
     }
 
     raise_raft_timeouts(&mut flags);
+    let serves_v2 = flags.bool("enable-v2");
     let former = former::translate(&mut flags).map_err(Invalid::Flag)?;
     let config = validate::logging_settings(&flags).and_then(|logging| complete(flags, logging, sources));
-    Ok(Inspection { former, config })
+    Ok(Inspection { former, serves_v2, config })
 }
 
 /// The settings that say which member a host runs. Each is empty unless it is set.

@@ -125,7 +125,7 @@ fn with_member_status<R>(
         versions: ::server::versions(member),
         alarms: &state.alarms().list(AlarmType::None as i32),
         has_leader: raft.leader != MemberId::NONE,
-        is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
+        is_learner: member.is_learner(),
         is_outvoted: server.standing() == Standing::Outvoted,
         raft: RaftStatus {
             id: member.settings().member_id,

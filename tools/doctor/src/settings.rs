@@ -119,6 +119,18 @@ pub(crate) fn unsupported_tls(place: &str, error: &str) -> Finding {
     .fix([Step::note(advice)])
 }
 
+/// Quorate ignores `--enable-v2`, so it matters only while a member runs Go etcd.
+fn check_v2_api(inspection: &Inspection, whose: &str) -> Option<Finding> {
+    let advice = "Before you migrate any member, remove the v2 data, and restart every Go member without --enable-v2 \
+                  (docs/migrate.md, \"v2 data\").";
+    let message = format!(
+        "{whose} settings enable the v2 API; one write through it to a Go member stops every Quorate member"
+    );
+    inspection
+        .serves_v2
+        .then(|| Finding::new("migrate-setting", Severity::Warning, message).fix([Step::note(advice)]))
+}
+
 fn former_notes(inspection: &Inspection) -> Vec<Step> {
     let note = |text| {
         Step::note(format!(
@@ -126,7 +138,8 @@ fn former_notes(inspection: &Inspection) -> Vec<Step> {
              following: {text}"
         ))
     };
-    inspection.former.iter().map(note).collect()
+    // The v2 API must go first. The notes come with the next check.
+    inspection.former.iter().filter(|_| !inspection.serves_v2).map(note).collect()
 }
 
 /// Checks a Go member's command line from outside. Returns notes on its old flags.
@@ -163,6 +176,9 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
     match process.inspect() {
         Err(error) => report.add(refusal(&whose, &error).about([member])),
         Ok(inspection) => {
+            if let Some(finding) = check_v2_api(&inspection, &whose) {
+                report.add(finding.about([member]));
+            }
             // The member runs, so variables may well complete these flags.
             match (&inspection.config, protections) {
                 (Err(error), Ok(())) => {
@@ -188,6 +204,9 @@ pub fn check_host(process: &Process, now: i64) -> Report {
     let mut next = Vec::new();
     match process.inspect().and_then(|inspection| {
         next = former_notes(&inspection);
+        if let Some(finding) = check_v2_api(&inspection, "these") {
+            report.add(finding);
+        }
         let config = inspection.config.map_err(|error| error.to_string())?;
         config.compaction.auto().map_err(|error| error.to_string())?;
         Ok(config)

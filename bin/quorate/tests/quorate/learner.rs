@@ -9,14 +9,20 @@ fn a_learner_serves_the_gateway_and_refuses_grpc() {
     site.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");
     site.start(
         2,
-        "--initial-cluster-state existing --initial-cluster m1=unix://localhost:21,m2=unix://localhost:22",
+        "--quota-backend-bytes 200000 --initial-cluster-state existing --initial-cluster m1=unix://localhost:21,m2=unix://localhost:22",
     );
     site.until("get key --consistency s @2", 0, "");
+
+    // Only the voters' quota counts.
+    site.expect(&format!("put big {} @1", "v".repeat(120_000)), 0, "OK");
+    site.expect(&format!("put big {} @1", "w".repeat(120_000)), 0, "OK");
+    site.until("get big --consistency s @2", 0, "www");
+    site.expect("snapshot save committed.db @2", 0, "saved");
 
     // The key and its value are `a`.
     for (path, body, part) in [
         ("lease/grant", r#"{"ID": 7, "TTL": 600}"#, r#""TTL":"600""#),
-        ("kv/put", r#"{"key": "YQ==", "value": "YQ==", "lease": 7}"#, r#""revision":"2""#),
+        ("kv/put", r#"{"key": "YQ==", "value": "YQ==", "lease": 7}"#, r#""revision":"4""#),
         ("kv/range", r#"{"key": "YQ=="}"#, r#""value":"YQ==""#),
         ("lease/keepalive", r#"{"ID": 7}"#, r#""TTL":"600""#),
         ("lock/lock", r#"{"name": "Yg==", "lease": 7}"#, r#""key":"#),

@@ -420,8 +420,19 @@ fn a_change_of_roles_refuses_no_permitted_watch() {
         let mut old = watch(&root, "k/", 0).await;
         root.call(&method::ROLE_ADD, call(), pb::AuthRoleAddRequest { name: "other".into() }).await.unwrap();
 
+        // A stream that has watched before goes on, as on a member.
         old.0.send(create("other/", 0));
-        assert_eq!(old.1.next().await.unwrap_err().code(), Some(Code::Unavailable));
-        watch(&log_in(&pair.proxy().await).await, "other/", 0).await;
+        let created = next(&mut old).await;
+        assert!(created.created && !created.canceled, "{created:?}");
+        let revision = put(&log_in(&pair.member().await).await, "other/", 1).await;
+        expect_events(&mut old, revision..=revision, 1).await;
+
+        // A new stream fails, so that its client logs in again. If it does not, it gets the reason.
+        let open = async || root.duplex(&method::WATCH, call(), create("k/", 0)).await;
+        let first = async { open().await?.1.next().await }.await;
+        assert_eq!(first.unwrap_err().code(), Some(Code::Unavailable));
+        let refusal = next(&mut open().await.unwrap()).await;
+        assert!(refusal.cancel_reason.contains("revision of auth store is old"), "{refusal:?}");
+        watch(&log_in(&pair.proxy().await).await, "k/", 0).await;
     });
 }

@@ -126,3 +126,10 @@ fn the_name_of_a_removed_member_counts_only_until_its_place_is_filled() {
     site.until(&format!("member promote {} @1", id_of(&site, 3)), 0, "promoted");
     site.until(corrected, 1, "no member has the ID or name m2");
 }
+
+#[test]
+fn a_version_cap_is_not_taken_for_an_older_go_etcd() {
+    let mut site = Site::new(5, "--quorate-cluster-version-max 3.5");
+    site.kill(&[4, 5]);
+    site.until("member replace m5 --peer-urls unix://localhost:26 --dry-run @1", 0, "learner");
+}

@@ -167,8 +167,13 @@ impl Member {
         self.proposer.internal.retain(|_, pending| !pending.kind.needs_leader());
     }
 
-    /// Proposes the NOSPACE alarm for this member, unless one is in flight. A learner proposes none: it takes no writes
-    /// from clients, and its quota must not stop those of the voters.
+    #[inline]
+    pub fn is_learner(&self) -> bool {
+        self.state.members().get(self.settings.member_id).is_some_and(|own| own.is_learner)
+    }
+
+    /// Proposes the NOSPACE alarm for this member, unless one is in flight. A learner proposes none, because its quota must
+    /// not stop the writes of the voters.
     pub fn raise_no_space(&mut self, out: &mut Outputs) {
         let is_voter = self.state.members().get(self.settings.member_id).is_some_and(|own| !own.is_learner);
         if !is_voter || self.now < self.proposer.alarm_again_at {

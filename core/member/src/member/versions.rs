@@ -38,6 +38,8 @@ pub(super) struct Versions {
     asking: bool,
     published: bool,
     publishes_auto: bool,
+    /// See [`Member::withhold_announcements`].
+    is_withheld: bool,
     publish_again_at: Time,
 }
 
@@ -68,6 +70,12 @@ impl Member {
         self.versions.publishes_auto = true;
     }
 
+    /// While `is_withheld`, the member neither publishes its attributes nor decides the cluster version. A member that may
+    /// yet refuse to start is then not promoted, and leaves the cluster as an older release can open it.
+    pub fn withhold_announcements(&mut self, is_withheld: bool) {
+        self.versions.is_withheld = is_withheld;
+    }
+
     /// True once the attributes that this process has published are applied. The state then includes all entries that
     /// were committed before the process started.
     pub fn is_published(&self) -> bool {
@@ -85,7 +93,7 @@ impl Member {
         let is_leader = status.role == Role::Leader;
         // A leader has applied all entries of earlier terms once it has applied one of its own term.
         let caught_up = !is_leader || self.state.applied_term() == status.term;
-        if status.leader == MemberId::NONE || !caught_up {
+        if status.leader == MemberId::NONE || !caught_up || self.versions.is_withheld {
             return;
         }
 

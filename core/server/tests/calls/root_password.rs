@@ -93,6 +93,13 @@ fn an_open_cluster_with_keys_is_closed_kept_or_refused() {
         assert_eq!(matches!(end, Some(Err(Fault::OpenCluster))), open_cluster == Refuse);
         assert_eq!((*accepts_clients, *began_open), (open_cluster != Refuse, open_cluster == Keep));
         assert_eq!(auth(&hosts.all[0]).has_user("root"), open_cluster == Close);
+
+        // Only a member that has published its name is promoted.
+        let id = hosts.all[2].member().settings().member_id;
+        let is_started =
+            !hosts.all[0].member().state().members().get(id).unwrap().attributes.client_urls.is_empty();
+        assert_eq!(hosts.all[2].member().is_published(), open_cluster != Refuse);
+        assert!(!is_started || open_cluster != Refuse);
     }
 }
 

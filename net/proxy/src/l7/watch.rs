@@ -52,7 +52,9 @@ impl Watches {
         outbox: Outbox,
     ) -> Result<(), Status> {
         let (sender, paused) = mpsc::unbounded_channel();
-        let stream = Arc::new(Stream { outbox, token: caller.token.clone(), paused: sender });
+        let token = caller.token.clone();
+        let may_log_in_again = !self.broadcasts.lock().is_outdated(&token);
+        let stream = Arc::new(Stream { outbox, token, may_log_in_again, paused: sender });
         let session = Session { watches: self, caller, stream };
         let Watches { source, broadcasts, turns, .. } = self;
         let catch_up = CatchUp { source, broadcasts, turns, stream: &session.stream, paused };
@@ -103,19 +105,27 @@ impl Session<'_> {
 
         let WatchCreateRequest { key, range_end: end, .. } = &request;
         let is_empty_range = !end.is_empty() && end <= key && end.as_ref() != b"\0";
-        match self.check_permission(key, end).await {
+        let now = match self.check_permission(key, end).await {
+            Ok(now) => Some(now),
+            // A member knows the user of a stream that has watched before, and checks the upstream watch against its roles.
+            Err(error) if needs_new_token(&error) && *next_id > 0 => None,
             // A refusal is final for the client, but it resumes a stream that has failed.
-            Err(error) if is_transient(&error) || needs_new_token(&error) => {
-                self.watches.broadcasts.lock().report_progress(self.stream.outbox.id());
+            Err(error) if is_transient(&error) || self.stream.retries_after(&error) => {
+                self.watches.broadcasts.lock().prepare_retry(&self.stream, &error);
                 return Err(Status::unavailable(upstream_status(&error).message()));
             }
-            Err(error) => self.stream.refuse(&error.to_string()),
-            Ok(_) if is_empty_range => self.stream.refuse(""),
-            Ok(now) => {
-                let watcher = Watcher::new(Arc::clone(&self.stream), *next_id, &request, now);
-                *next_id += 1;
-                self.watches.broadcasts.lock().add(watcher);
+            Err(error) => {
+                self.stream.refuse(&error.to_string());
+                return Ok(());
             }
+        };
+
+        if is_empty_range {
+            self.stream.refuse("");
+        } else {
+            let watcher = Watcher::new(Arc::clone(&self.stream), *next_id, &request, now);
+            *next_id += 1;
+            self.watches.broadcasts.lock().add(watcher);
         }
         Ok(())
     }

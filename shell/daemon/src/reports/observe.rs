@@ -31,7 +31,7 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     let raft = member.consensus().status();
     metrics.has_leader.set(i64::from(raft.leader != MemberId::NONE));
     metrics.is_leader.set(i64::from(raft.role == Role::Leader));
-    let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);
+    let learner = member.is_learner();
     metrics.is_learner.set(i64::from(learner));
     metrics.proposals_committed.set(raft.commit.0 as i64);
     metrics.proposals_applied.set(member.applied_index().0 as i64);

@@ -62,6 +62,9 @@ fn flags_pass_through_the_parser_of_the_server() {
     assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("InitialCorruptCheck"));
     set_flags(&mut survey, &[2], "--proxy=on --config-file /missing");
     assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("in its configuration file"));
+    set_flags(&mut survey, &[2], "--enable-v2");
+    assert!(!expect(&survey, Stage::Replace, Some("m2"), &["migrate-setting"]).contains("Keep this setting"));
+    set_flags(&mut survey, &[2], "");
     for flags in ["--proxy=on", "--unheard-of"] {
         set_flags(&mut survey, &[3], flags);
         expect(&survey, Stage::Blocked, None, &["migrate-setting"]);

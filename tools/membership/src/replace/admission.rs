@@ -136,10 +136,10 @@ impl<'a> Admission<'a> {
         ))
     }
 
-    /// True for Go etcd before 3.6. Quorate announces an older release with the patch number 0.
+    /// True for Go etcd before 3.6. Quorate may announce such a release too, but tells its settings.
     async fn needs_all_voters(&self) -> bool {
         let status = self.client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await;
         let version = status.map(|status| status.version).unwrap_or_default();
-        !version.ends_with(".0") && Version::parse(&version).is_ok_and(|version| version < Version::new(3, 6))
+        self.settings.is_none() && Version::parse(&version).is_ok_and(|version| version < Version::new(3, 6))
     }
 }

@@ -299,7 +299,7 @@ async fn ask_members(
             }
             Occupant::Unidentified if lacks_tls => format!("a member may be running at {shown}.\n{ADD_TLS}"),
             Occupant::Unidentified => format!(
-                "an unidentified process listens at {shown}. It may be a member that is still running.\n{STOP_AND_COMPARE}\nIf that process has no etcd data, add --force.\n{COPY}"
+                "an unidentified process listens at {shown}. It may be a member that is still running.\n{STOP_AND_COMPARE}\nA peer port answers only to the secret or a peer certificate. If that process has no etcd data, add --force.\n{COPY}"
             ),
             Occupant::OtherCluster => format!(
                 "another cluster runs at {shown}.\n\

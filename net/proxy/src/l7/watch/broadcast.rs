@@ -13,22 +13,28 @@
 use super::{
     feed::Feeds,
     source::{Range, Source, Token},
-    watcher::{Phase, Responses, Watcher},
+    watcher::{Phase, Responses, Stream, Watcher, needs_new_token},
 };
 use crate::{
     metrics,
     serve::{grpc::stream_status, outbox::Outbox},
 };
-use client::watch::{Notification, WatchNumber};
+use client::{
+    Error,
+    watch::{Notification, WatchNumber},
+};
 use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 use tonic::Status;
 
 /// How many of a topic's nearest broadcasts are considered for a watcher. The others would rarely fit.
 const CANDIDATES_MAX: usize = 8;
+
+/// The number of outdated tokens that are remembered. A client whose token is forgotten only tries once more.
+const OUTDATED_MAX: usize = 256;
 
 /// The key range and the token that a broadcast's watchers have in common.
 type Topic = (Range, Token);
@@ -45,6 +51,8 @@ pub struct Table {
     positions: BTreeSet<(Topic, i64, WatchNumber)>,
     places: BTreeMap<Key, Place>,
     next_number: WatchNumber,
+    /// The latest JWTs that have ended a stream because roles had changed.
+    outdated: VecDeque<Token>,
 }
 
 enum Place {
@@ -93,6 +101,7 @@ impl Broadcasts {
                 positions: BTreeSet::new(),
                 places: BTreeMap::new(),
                 next_number: 0,
+                outdated: VecDeque::new(),
             })
         }))
     }
@@ -282,8 +291,18 @@ impl Table {
         }
     }
 
-    /// Tells each watcher of a stream that is about to end where to resume. Its last event may be compacted.
-    pub fn report_progress(&self, stream: u64) {
+    pub fn is_outdated(&self, token: &Token) -> bool {
+        self.outdated.contains(token)
+    }
+
+    /// Tells each watcher of a stream that `cause` is about to end where to resume. Its last event may be compacted.
+    pub fn prepare_retry(&mut self, stream: &Stream, cause: &Error) {
+        if needs_new_token(cause) && !self.is_outdated(&stream.token) {
+            self.outdated.truncate(OUTDATED_MAX - 1);
+            self.outdated.push_front(stream.token.clone());
+        }
+
+        let stream = stream.outbox.id();
         for (key, place) in self.places.range((stream, 0)..=(stream, i64::MAX)) {
             match place {
                 Place::Broadcast(number) => self.broadcasts[number].watchers[key].report_progress(),
@@ -297,8 +316,8 @@ impl Table {
     fn end(&mut self, number: WatchNumber, last: &Notification) {
         if let Some(error) = last.close_error.as_ref().filter(|_| last.is_refused) {
             let running = self.broadcasts[&number].watchers.iter().filter(|(_, it)| it.retries_after(error));
-            let streams = BTreeSet::from_iter(running.map(|((stream, _), _)| *stream));
-            streams.into_iter().for_each(|stream| self.report_progress(stream));
+            let streams = BTreeMap::from_iter(running.map(|((id, _), it)| (*id, Arc::clone(&it.stream))));
+            streams.values().for_each(|stream| self.prepare_retry(stream, error));
         }
 
         // After a restore, a member also cancels a watch that is ahead of it. That concerns all watchers.

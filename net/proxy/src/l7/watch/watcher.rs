@@ -24,6 +24,8 @@ pub fn needs_new_token(error: &Error) -> bool {
 pub struct Stream {
     pub outbox: Outbox,
     pub token: Token,
+    /// False if the client has come back with a token that was already found outdated. It would do so for ever.
+    pub may_log_in_again: bool,
     /// Takes the ID of each watcher that needs to catch up.
     pub paused: mpsc::UnboundedSender<i64>,
 }
@@ -32,6 +34,11 @@ impl Stream {
     /// Queues a response without events. There are at most three of these for each request, so it needs no room.
     pub fn tell(&self, watch_id: i64, response: &WatchResponse) {
         self.outbox.push(Message::of_watch(&TOTAL, response, 1), watch_id);
+    }
+
+    /// True if this refusal of a new watch ends the stream, so that the client logs in again and repeats the watch.
+    pub fn retries_after(&self, refusal: &Error) -> bool {
+        self.may_log_in_again && needs_new_token(refusal)
     }
 
     pub fn pause(&self, watch_id: i64) {
@@ -84,9 +91,15 @@ struct View {
 }
 
 impl Watcher {
-    pub fn new(stream: Arc<Stream>, id: i64, request: &WatchCreateRequest, now: ResponseHeader) -> Watcher {
+    /// Without the header `now`, a watcher that names no revision waits for an upstream watch that is not yet created.
+    pub fn new(
+        stream: Arc<Stream>,
+        id: i64,
+        request: &WatchCreateRequest,
+        now: Option<ResponseHeader>,
+    ) -> Watcher {
         let (phase, next_revision) = match request.start_revision {
-            0 => (Phase::FromNow(now), now.revision + 1),
+            0 => (Phase::FromNow(now.unwrap_or_default()), now.map_or(0, |now| now.revision + 1)),
             revision => (Phase::FromRevision, revision),
         };
         let lacks = |filter: FilterType| !request.filters.contains(&(filter as i32));
@@ -132,7 +145,7 @@ impl Watcher {
     /// True if a member's refusal of this watch ends the client's stream, so that the client logs in again and resumes. If the
     /// permission is gone, the new watch is refused at its creation.
     pub fn retries_after(&self, refusal: &Error) -> bool {
-        self.phase == Phase::Confirmed || needs_new_token(refusal)
+        self.phase == Phase::Confirmed || self.stream.retries_after(refusal)
     }
 
     /// Moves the watcher to a compacted revision. Returns false if it may have missed events before that.
