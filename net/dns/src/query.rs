@@ -4,7 +4,7 @@ use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, rdata::
 use std::{
     fs,
     io::{self, Read, Write},
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket},
     time::Duration,
 };
 
@@ -31,8 +31,9 @@ pub(crate) fn parse(configuration: &str) -> resolv_conf::Config {
 }
 
 pub(crate) fn name_servers(configuration: &str) -> Vec<SocketAddr> {
-    let listed =
-        parse(configuration).nameservers.into_iter().map(|address| SocketAddr::new(address.into(), PORT));
+    // The C library finds the interface of a link-local address such as `fe80::1%eth0`, and looks up no name for it.
+    let addresses = parse(configuration).nameservers.into_iter().map(|address| address.to_string());
+    let listed = addresses.filter_map(|address| (address, PORT).to_socket_addrs().ok()?.next());
     let servers: Vec<_> = listed.take(SERVERS_MAX).collect();
     if servers.is_empty() { vec![(Ipv4Addr::LOCALHOST, PORT).into()] } else { servers }
 }
@@ -215,6 +216,13 @@ pub(crate) mod tests {
         let text = "# nameserver 1.1.1.1\nsearch x\nnameserver 10.0.0.1\nnameserver ::1\nnameserver x\n";
         assert_eq!(name_servers(text), ["10.0.0.1:53".parse().unwrap(), "[::1]:53".parse().unwrap()]);
         assert_eq!(name_servers(""), ["127.0.0.1:53".parse().unwrap()]);
+    }
+
+    #[test]
+    fn a_link_local_server_keeps_its_interface() {
+        // The loopback interface always has the index 1.
+        let servers = name_servers("nameserver fe80::1%lo\nnameserver fe80::2%7\n");
+        assert_eq!(servers, ["[fe80::1%1]:53".parse().unwrap(), "[fe80::2%7]:53".parse().unwrap()]);
     }
 
     #[test]
