@@ -9,6 +9,7 @@ updates:
     allow:
       - dependency-type: all
     ignore:
+      - dependency-name: half
       - dependency-name: idna_adapter
       - dependency-name: ppv-lite86
       - dependency-name: protobuf
