@@ -5,7 +5,7 @@
 use crate::{
     Level, Rotation,
     followed::FollowedFile,
-    outputs::FLUSH_TIME_MAX,
+    outputs::{FLUSH_TIME_MAX, write_through},
     queue::{Entry, Item, Queue},
     rotated::RotatedFile,
 };
@@ -34,6 +34,11 @@ pub fn dropped_lines() -> u64 {
     DROPPED.load(Relaxed)
 }
 
+/// True if `path` stands for standard output or standard error.
+pub fn is_stream(path: &Path) -> bool {
+    Target::stream(path).is_some()
+}
+
 /// Opens the file, once in a process.
 pub fn open(path: &Path, rotation: &Rotation) -> io::Result<()> {
     let mut writer = Writer { target: Target::open(path, rotation)?, missing: 0, is_failing: false };
@@ -57,6 +62,9 @@ pub(crate) fn flush() {
 }
 
 enum Target {
+    /// Under systemd, the standard streams are sockets, which cannot be opened as `/dev/stdout` and `/dev/stderr`.
+    Stdout,
+    Stderr,
     File(RotatedFile),
     /// A pipe, a device or a link such as `/dev/stdout`, which a rotation must not rename. It is opened at the first
     /// write, because a pipe waits for its reader then.
@@ -64,7 +72,20 @@ enum Target {
 }
 
 impl Target {
+    /// The names are those of `--log-outputs`, and `-` is that of kube-apiserver's audit log.
+    fn stream(path: &Path) -> Option<Target> {
+        match path.to_str()? {
+            "stdout" | "-" => Some(Target::Stdout),
+            "stderr" => Some(Target::Stderr),
+            _ => None,
+        }
+    }
+
     fn open(path: &Path, rotation: &Rotation) -> io::Result<Target> {
+        if let Some(stream) = Target::stream(path) {
+            return Ok(stream);
+        }
+
         let kind = fs::metadata(path).map(|found| found.file_type());
         if kind.as_ref().is_ok_and(|kind| kind.is_fifo()) {
             return Ok(Target::Other(path.into(), None));
@@ -84,6 +105,8 @@ impl Target {
 
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
         match self {
+            Target::Stdout => write_through(io::stdout().lock(), text),
+            Target::Stderr => write_through(io::stderr().lock(), text),
             Target::File(file) => file.write_any(text),
             Target::Other(path, open) => {
                 // A failed write closes the file, and the next write opens it again.

@@ -109,7 +109,7 @@ pub fn write_to_stderr(level: Level, text: Vec<u8>) -> bool {
     true
 }
 
-fn write_through(mut to: impl Write, line: &[u8]) -> io::Result<()> {
+pub fn write_through(mut to: impl Write, line: &[u8]) -> io::Result<()> {
     to.write_all(line)?;
     to.flush()
 }

@@ -30,16 +30,26 @@ impl Audit {
             return Ok(None);
         };
 
-        let is_log_output =
-            flags.texts("log-outputs").iter().any(|output| path.as_os_str() == output.as_str());
-        if is_log_output && !path.starts_with("/dev") {
+        let name = flags.text("quorate-audit-log");
+        if ["default", logging::JOURNAL].contains(&name)
+            || name.contains("://")
+            || notation::parse_bool(name).is_ok()
+        {
+            return refuse(format!(
+                "--quorate-audit-log takes a file's path, stdout or stderr (set to {name})"
+            ));
+        }
+
+        let is_file = !logging::audit::is_stream(&path) && !path.starts_with("/dev");
+        let is_log_output = flags.texts("log-outputs").iter().any(|output| output == name);
+        if is_log_output && is_file {
             return refuse("--quorate-audit-log must not be one of --log-outputs");
         }
 
         let mut rotation = Rotation::parse(flags.text(ROTATION)).map_err(Invalid::Flag)?;
         if !flags.is_given(ROTATION) {
             rotation.files_max = Some(FILES_DEFAULT);
-        } else if rotation.files_max.is_none() && rotation.age_max.is_none() && !path.starts_with("/dev") {
+        } else if rotation.files_max.is_none() && rotation.age_max.is_none() && is_file {
             log::warn!(
                 "all files of the audit log are kept, and may fill the disk; set maxbackups or maxage in --{ROTATION}"
             );

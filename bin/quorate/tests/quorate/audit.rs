@@ -186,11 +186,25 @@ fn a_blocked_file_holds_up_no_write_and_each_line_is_written_or_counted() {
 }
 
 #[test]
+fn the_name_of_a_standard_stream_is_no_file() {
+    let mut site = Site::stopped(1);
+    for name in ["stdout", "stderr", "-"] {
+        site.start(1, &format!("--quorate-audit-log={name} --log-outputs stderr"));
+        site.until(&format!("put to{name} value @1"), 0, "OK");
+        site.member(1).stop().unwrap();
+        assert!(site.member(1).logged_from(0).contains(&format!(r#""key":"to{name}""#)), "{name}");
+        assert!(!site.dir().join(name).exists(), "{name}");
+    }
+}
+
+#[test]
 fn bad_settings_end_the_start() {
     let site = Site::stopped(1);
     for (flags, part) in [
         ("--quorate-audit-reads", "need --quorate-audit-log"),
         ("--quorate-audit-log .", "open --quorate-audit-log"),
+        ("--quorate-audit-log true", "takes a file's path, stdout or stderr"),
+        ("--quorate-audit-log systemd/journal", "takes a file's path, stdout or stderr"),
         ("--quorate-audit-log a --log-rotation-config-json {", "improperly formatted"),
     ] {
         assert!(site.fail_to_start(1, flags).contains(part), "{flags}");

@@ -71,7 +71,7 @@ impl Kind {
         }
     }
 
-    /// Like [`Kind::set`], for a flag that Go lacks. It takes days, and its errors say what is expected.
+    /// Like [`Kind::set`], for a flag that Go lacks. It takes days, reads no leading zero as octal, and its errors say what is expected.
     pub fn set_own(self, value: &mut Value, text: &str) -> Result<(), String> {
         if self == Kind::Duration {
             let duration = parse_duration_with_days(text).map_err(|error| {
@@ -84,7 +84,9 @@ impl Kind {
             return Ok(());
         }
 
-        self.set(value, text).map_err(|reason| match self {
+        let is_number = matches!(self, Kind::Int | Kind::Uint | Kind::Int64 | Kind::Uint64);
+        let decimal = text.parse::<u64>().ok().filter(|_| is_number).map(|number| number.to_string());
+        self.set(value, decimal.as_deref().unwrap_or(text)).map_err(|reason| match self {
             Kind::Bool => "expected true or false".to_owned(),
             Kind::Int | Kind::Int64 => format!("expected a whole number of at most {}", i64::MAX),
             Kind::Uint | Kind::Uint64 => format!("expected a whole number from 0 to {}", u64::MAX),
@@ -227,5 +229,12 @@ mod tests {
             Err("strconv.ParseUint: parsing \"4294967296\": value out of range".to_string())
         );
         assert_eq!(value, Value::Uint(7));
+    }
+
+    #[test]
+    fn a_leading_zero_is_octal_only_in_etcds_flags() {
+        let mut own = Kind::Uint.empty();
+        Kind::Uint.set_own(&mut own, "010").unwrap();
+        assert_eq!((own, after(Kind::Uint, &["010"])), (Value::Uint(10), Ok(Value::Uint(8))));
     }
 }

@@ -153,7 +153,7 @@ pub const ROWS: &[Row] = &[
         root with the password in this file, and enable authentication. This does nothing if authentication \
         has ever been enabled.").unit("path"),
     row("quorate-audit-log", Kind::Text, "", Quorate, "Write a JSON line for each write, login, refusal and \
-        administrative request to this file. The file is rotated as --log-rotation-config-json specifies.").unit("path"),
+        administrative request to this file, or to stdout or stderr. A file is rotated as --log-rotation-config-json specifies.").unit("path"),
     row("quorate-audit-reads", Kind::Bool, "false", Quorate, "Write reads and watchers to the audit log too."),
     row("quorate-audit-exclude", Kind::TextSet, "", Quorate, "Prefixes of keys whose successful requests are left out of \
         the audit log.").unit("prefixes"),
