@@ -2,7 +2,7 @@
 //!
 //! Rotated files, called backups, are named `NAME-2006-01-02T15-04-05.000.EXT`, as in etcd, so that those left by Go
 //! etcd are cleaned up too. A background thread compresses (`.gz`) and removes backups. A line is never split between
-//! files.
+//! files. A file that cannot be rotated grows, and loses no line.
 
 use super::{followed::FollowedFile, rotation::Rotation};
 use flate2::{Compression, write::GzEncoder};
@@ -31,6 +31,8 @@ pub struct RotatedFile {
     current: Option<FollowedFile>,
     /// Asks the background thread to compress and remove backups. At most one request is queued.
     clean: SyncSender<()>,
+    /// True if the last rotation has failed, which is logged only once.
+    is_stuck: bool,
 }
 
 impl RotatedFile {
@@ -48,7 +50,7 @@ impl RotatedFile {
             })
             .map_err(notation::os_context("start thread log-files"))?;
 
-        Ok(RotatedFile { path, rotation, current: None, clean })
+        Ok(RotatedFile { path, rotation, current: None, clean, is_stuck: false })
     }
 
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
@@ -66,7 +68,7 @@ impl RotatedFile {
         let size = fs::metadata(&self.path).map_or(0, |named| named.len());
         let mut file = match self.current.take() {
             Some(file) if size + length <= self.rotation.bytes_max => file,
-            Some(_) => self.rotate()?,
+            Some(file) => self.rotate_or_keep(file),
             None => self.open_existing(length)?,
         };
 
@@ -80,13 +82,24 @@ impl RotatedFile {
         // If the channel is full, a cleanup is already pending.
         let _ = self.clean.try_send(());
 
-        if let Ok(metadata) = fs::metadata(&self.path)
-            && metadata.len() + length < self.rotation.bytes_max
-            && let Ok(file) = FollowedFile::open(&self.path, &mut OpenOptions::new())
-        {
-            return Ok(file);
+        let fits = fs::metadata(&self.path).is_ok_and(|found| found.len() + length < self.rotation.bytes_max);
+        match FollowedFile::open(&self.path, &mut OpenOptions::new()) {
+            Ok(file) if fits => Ok(file),
+            Ok(file) => Ok(self.rotate_or_keep(file)),
+            Err(_) => self.rotate(),
         }
-        self.rotate()
+    }
+
+    /// Returns the `full` file if the rotation fails, as it does for a file that is mounted on its own.
+    fn rotate_or_keep(&mut self, full: FollowedFile) -> FollowedFile {
+        let rotated = self.rotate();
+        if let Err(error) = &rotated
+            && !self.is_stuck
+        {
+            log::warn!(error:% = error, see = "docs/errors.md"; "cannot rotate a log file; it grows beyond its size");
+        }
+        self.is_stuck = rotated.is_err();
+        rotated.unwrap_or(full)
     }
 
     /// Renames any existing file to a backup, and creates a new one with the same mode and owner. Anything but a
@@ -264,6 +277,18 @@ mod tests {
         let texts: Vec<_> = backups.iter().map(|entry| fs::read(entry.path()).expect("there")).collect();
         assert_eq!(texts.len(), 2, "{backups:?}");
         assert!(texts.contains(&b"one\ntwo\n3".to_vec()), "{backups:?}");
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_rotated_loses_no_line() {
+        let scratch = tempfile::tempdir().expect("made");
+        // The name of a backup would be longer than a file system allows.
+        let path = scratch.path().join("a".repeat(250));
+        for _start in 0..2 {
+            let mut file = RotatedFile::new(path.clone(), rotation(5)).expect("a thread");
+            file.write(b"one\n").and_then(|()| file.write(b"two\n")).expect("written");
+        }
+        assert_eq!(fs::read(&path).expect("there"), b"one\ntwo\none\ntwo\n");
     }
 
     #[test]
