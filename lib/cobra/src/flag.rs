@@ -20,6 +20,8 @@ pub struct Flag {
     pub required: bool,
     /// A hidden flag works, but is not listed or completed.
     pub hidden: bool,
+    /// True if a later value replaces an earlier one even in a [strict](crate::spec::Command::strict) program.
+    pub overridable: bool,
     pub values: Values,
 }
 
@@ -66,7 +68,17 @@ impl Kind {
 
 impl Flag {
     pub const fn new(name: &'static str, kind: Kind, default: &'static str, usage: &'static str) -> Flag {
-        Flag { name, short: None, kind, default, usage, required: false, hidden: false, values: Values::Any }
+        Flag {
+            name,
+            short: None,
+            kind,
+            default,
+            usage,
+            required: false,
+            hidden: false,
+            overridable: false,
+            values: Values::Any,
+        }
     }
 
     pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
@@ -92,6 +104,11 @@ impl Flag {
 
     pub const fn hidden(self) -> Flag {
         Flag { hidden: true, ..self }
+    }
+
+    /// For a flag that a shipped unit or chart sets before the user's arguments, or that a hint appends.
+    pub const fn overridable(self) -> Flag {
+        Flag { overridable: true, ..self }
     }
 
     /// Sets the values that completion offers.
@@ -128,11 +145,13 @@ enum Value {
     Strings(Vec<String>),
 }
 
-fn parse(kind: Kind, text: &str) -> Result<Value, String> {
+fn parse(kind: Kind, text: &str, is_strict: bool) -> Result<Value, String> {
+    // With the base 0, the prefix decides, and a leading zero means octal.
+    let base = if is_strict { 10 } else { 0 };
     Ok(match kind {
         Kind::Bool => Value::Bool(parse_bool(text).map_err(|error| error.to_string())?),
-        Kind::Int => Value::Int(parse_int(text, 0).map_err(|error| error.to_string())?),
-        Kind::Uint => Value::Uint(parse_uint(text, 0, u64::MAX).map_err(|error| error.to_string())?),
+        Kind::Int => Value::Int(parse_int(text, base).map_err(|error| error.to_string())?),
+        Kind::Uint => Value::Uint(parse_uint(text, base, u64::MAX).map_err(|error| error.to_string())?),
         Kind::String => Value::String(text.to_owned()),
         Kind::StringArray => Value::Strings(vec![text.to_owned()]),
         Kind::Duration => Value::Duration(parse_duration(text).map_err(|error| error.to_string())?),
@@ -158,6 +177,8 @@ struct Entry {
     value: Value,
     /// True once the flag has been set, even if to its default value.
     changed: bool,
+    /// See [`Flags::make_strict`].
+    is_strict: bool,
 }
 
 impl Flags {
@@ -168,12 +189,17 @@ impl Flags {
         for flag in visible {
             let value = match flag.kind {
                 Kind::StringArray => Value::Strings(Vec::new()),
-                kind => parse(kind, flag.default)
+                kind => parse(kind, flag.default, false)
                     .unwrap_or_else(|error| unreachable!("default of --{}: {error}", flag.name)),
             };
-            entries.insert(flag.name, Entry { flag, value, changed: false });
+            entries.insert(flag.name, Entry { flag, value, changed: false, is_strict: false });
         }
         Flags { entries }
+    }
+
+    /// Departs from pflag for these flags: numbers are decimal, and a second value does not replace the first in silence.
+    pub(crate) fn make_strict(&mut self, flags: impl Iterator<Item = &'static Flag>) {
+        flags.for_each(|flag| self.entry_mut(flag.name).is_strict = true);
     }
 
     #[must_use]
@@ -200,12 +226,22 @@ impl Flags {
     /// Parses `text` and sets the flag, which must belong to this set.
     ///
     /// # Errors
-    /// `text` is invalid for the flag's type. The message matches Go's.
+    /// `text` is invalid for the flag's type; that message matches Go's. Or a strict flag already has another value.
     pub fn set(&mut self, flag: &'static Flag, text: &str) -> Result<(), String> {
-        let value = parse(flag.kind, text)?;
         let entry = self.entry_mut(flag.name);
+        let value = parse(flag.kind, text, entry.is_strict)?;
+        // Nobody expects two values of a switch to add up, and an empty value comes from an unset variable.
+        let is_final = entry.is_strict
+            && entry.changed
+            && !flag.overridable
+            && flag.kind != Kind::Bool
+            && entry.value != Value::String(String::new());
+
         match (&mut entry.value, value) {
             (Value::Strings(list), Value::Strings(more)) if entry.changed => list.extend(more),
+            (slot, value) if is_final && *slot != value => {
+                return Err("it takes only one value, and was already given another".into());
+            }
             (slot, value) => *slot = value,
         }
         entry.changed = true;
@@ -309,5 +345,38 @@ mod tests {
         flags.set(&LIST, "c").unwrap();
         assert_eq!(flags.strings("list"), ["a", "b", "c"]);
         assert!(flags.changed("list"));
+    }
+
+    #[test]
+    fn a_strict_flag_is_decimal_and_takes_one_value() {
+        static FLAGS: [Flag; 5] = [
+            Flag::int("rev", ""),
+            Flag::new("index", Kind::Uint, "0", ""),
+            Flag::string("to", "", ""),
+            Flag::string("after", "", "").overridable(),
+            Flag::bool("apply", ""),
+        ];
+        for (name, values, usual, strict) in [
+            ("rev", &["010"][..], "8", Some("10")),
+            ("index", &["010"], "8", Some("10")),
+            ("rev", &["1", "2"], "2", None),
+            ("rev", &["1", "1"], "1", Some("1")),
+            ("to", &["a", "b"], "b", None),
+            ("to", &["", "b"], "b", Some("b")),
+            ("after", &["a", "b"], "b", Some("b")),
+            ("apply", &["true", "false"], "false", Some("false")),
+        ] {
+            let read = |strict: &'static [Flag]| {
+                let mut flags = Flags::new(&FLAGS);
+                flags.make_strict(strict.iter());
+                let flag = flags.lookup(name).unwrap();
+                values.iter().try_for_each(|value| flags.set(flag, value)).ok().map(|()| flags.text(name))
+            };
+            assert_eq!(
+                (read(&[]).as_deref(), read(&FLAGS).as_deref()),
+                (Some(usual), strict),
+                "{name} {values:?}"
+            );
+        }
     }
 }

@@ -63,7 +63,12 @@ impl<A> Path<A> {
 
     /// Returns the command's own and inherited flags, each at its default.
     fn visible(&self) -> Flags {
-        Flags::new(self.local_flags().chain(self.inherited_flags()))
+        let mut flags = Flags::new(self.local_flags().chain(self.inherited_flags()));
+        if self.commands[0].strict {
+            // The inherited flags are those of etcd's tools, and must mean the same as there.
+            flags.make_strict(self.local_flags());
+        }
+        flags
     }
 
     fn child(&self, child: &'static Command<A>) -> Path<A> {

@@ -40,7 +40,8 @@ pub struct Command<A: 'static> {
     pub action: Option<A>,
     pub positional: Positional,
     /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, an unknown help topic is an
-    /// error, and an unknown flag gets a suggestion instead of the usage.
+    /// error, and an unknown flag gets a suggestion instead of the usage. A command's own flags take decimal numbers, and
+    /// refuse a second value.
     pub strict: bool,
     /// A hidden command is not listed or completed, and cannot be abbreviated.
     pub hidden: bool,

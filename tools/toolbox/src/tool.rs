@@ -103,6 +103,9 @@ impl<A: Copy> AnyTree for Tree<A> {
     fn run(&self, argv: &[Arg]) -> Outcome {
         cobra::run(&self.program, argv, |run, argv| {
             session::refuse_secrets(&run.flags)?;
+            if run.flags.lookup("output").is_some() && run.flags.string("output") == "-" {
+                return Err(exit::bad_args("--output takes a path, and cannot write to standard output"));
+            }
             (self.act)(run, argv)
         })
     }

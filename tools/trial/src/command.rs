@@ -81,10 +81,12 @@ impl Options {
             return Err(format.unsupported());
         }
         follow::flags::check_data_dir(flags)?;
-        if let Some(name) =
-            ["duration", "compare-interval"].into_iter().find(|name| flags.duration(name).0 < 0)
-        {
-            return Err(Failure::new(exit::BAD_ARGS, format!("--{name} must not be negative")));
+        if flags.duration("duration").0 < 0 {
+            return Err(Failure::new(exit::BAD_ARGS, "--duration must not be negative"));
+        }
+        // Elsewhere 0 means never. Here it would read the member's database most often.
+        if flags.duration("compare-interval").0 <= 0 {
+            return Err(Failure::new(exit::BAD_ARGS, "--compare-interval must be positive"));
         }
 
         let duration = flags.duration("duration").to_std();

@@ -16,7 +16,7 @@ use crate::{cluster::Cluster, error::Error, value::Reveal};
 pub const SHOW_SECRETS: Flag = Flag::bool("show-secrets", "print the values of Kubernetes' Secrets");
 pub const SHOW_MANAGED: Flag =
     Flag::bool("show-managed-fields", "print the managedFields of Kubernetes' objects");
-pub const AFTER: Flag = Flag::string("after", "", "begin after this key or folder");
+pub const AFTER: Flag = Flag::string("after", "", "begin after this key or folder").overridable();
 pub const REV: Flag = Flag::int("rev", "read at this revision; by default, the current one");
 pub const HIDDEN_NOTE: &str = "The values of Secrets are hidden; --show-secrets prints them.";
 
