@@ -1,7 +1,10 @@
 //! A store in a bucket of S3, Google Cloud Storage or Azure.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -14,6 +17,7 @@ use tokio::runtime::Handle;
 use super::{
     Cause, Error, Store,
     settings::{Bucket, Settings},
+    transport::NamedRegion,
 };
 
 /// A reading command repeats a request for this long after its first failure. A restore cannot resume, and S3 throttles
@@ -25,14 +29,18 @@ const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
 const SHORT_PAGE_NAMES: usize = 32;
 
 pub struct Cloud {
-    bucket: Box<dyn Bucket>,
+    settings: Settings,
+    name: String,
+    /// The bucket in the region of the settings. On EKS, a webhook sets that to the region of the cluster.
+    configured: Box<dyn Bucket>,
+    region: NamedRegion,
+    /// The bucket in [`Cloud::region`].
+    redirected: OnceLock<Option<Box<dyn Bucket>>>,
     prefix: Path,
     /// `SCHEME://BUCKET`, for messages.
     shown: String,
     /// The values that no message may show.
     secrets: Vec<String>,
-    /// See [`Settings::ca_variable`].
-    ca_variable: &'static str,
     runtime: Handle,
     waits_out_outages: bool,
     /// True once a response has shown that the endpoint is a store. A wrong endpoint is not worth waiting for.
@@ -57,13 +65,14 @@ impl Cloud {
         Cloud::new(&Settings::read(scheme, may_ask_instance)?, bucket, prefix)
     }
 
-    pub(super) fn new(settings: &Settings, bucket: &str, prefix: &str) -> Result<Cloud, String> {
-        let shown = format!("{}://{bucket}", settings.scheme);
+    pub(super) fn new(settings: &Settings, name: &str, prefix: &str) -> Result<Cloud, String> {
+        let shown = format!("{}://{name}", settings.scheme);
         let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
-        let bucket = settings.build(bucket)?;
+        let region = NamedRegion::default();
+        let bucket = settings.build(name, &region)?;
         let secrets = settings.secrets();
         let ca_variable = settings.ca_variable();
-        let bucket = bucket.map_err(|error| match causes(&error).find_map(|cause| cause.downcast_ref::<serde_json::Error>()) {
+        let configured = bucket.map_err(|error| match causes(&error).find_map(|cause| cause.downcast_ref::<serde_json::Error>()) {
             // The parser quotes a value of the wrong type, which is the whole key if that was encoded twice.
             Some(json) if json.is_data() => format!(
                 "open {shown}: the credentials are not the JSON of a key; a field is missing or invalid at line {}, column {}",
@@ -74,11 +83,14 @@ impl Cloud {
         })?;
 
         Ok(Cloud {
-            bucket,
+            settings: settings.clone(),
+            name: name.into(),
+            configured,
+            region,
+            redirected: OnceLock::new(),
             prefix,
             shown,
             secrets,
-            ca_variable,
             runtime: follow::event_loop().map_err(|error| error.to_string())?,
             waits_out_outages: false,
             is_confirmed: false.into(),
@@ -87,6 +99,13 @@ impl Cloud {
 
     pub fn waiting_out_outages(self, waits_out_outages: bool) -> Cloud {
         Cloud { waits_out_outages, ..self }
+    }
+
+    fn bucket(&self) -> &dyn Bucket {
+        let open = |region| self.settings.in_region(region).build(&self.name, &self.region).ok()?.ok();
+        let redirected =
+            self.region.get().and_then(|region| self.redirected.get_or_init(|| open(region)).as_ref());
+        &**redirected.unwrap_or(&self.configured)
     }
 
     fn path(&self, parts: &[&str]) -> Path {
@@ -101,9 +120,18 @@ impl Cloud {
     ) -> Result<T, Error> {
         let mut first_failure = None;
         loop {
+            let knew_region = self.region.get().is_some();
             let outcome = self.runtime.block_on(request()).map_err(|error| {
-                described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets, self.ca_variable)
+                described(
+                    format!("{verb} {}/{path}", self.shown),
+                    &error,
+                    &self.secrets,
+                    self.settings.ca_variable(),
+                )
             });
+            if outcome.is_err() && !knew_region && self.region.get().is_some() {
+                continue;
+            }
             self.is_confirmed.fetch_or(outcome.as_ref().err().is_none_or(Error::is_busy), Ordering::Relaxed);
 
             let may_wait = self.waits_out_outages && self.is_confirmed.load(Ordering::Relaxed);
@@ -128,18 +156,18 @@ impl Store for Cloud {
     fn put(&self, folder: &str, name: &str, content: Bytes) -> Result<(), Error> {
         let path = self.path(&[folder, name]);
         self.run("write in", &self.path(&[folder]), async || {
-            self.bucket.put(&path, content.clone().into()).await
+            self.bucket().put(&path, content.clone().into()).await
         })
         .map(drop)
     }
 
     fn get(&self, folder: &str, name: &str) -> Result<Bytes, Error> {
         let path = self.path(&[folder, name]);
-        self.run("read", &path, async || self.bucket.get(&path).await?.bytes().await)
+        self.run("read", &path, async || self.bucket().get(&path).await?.bytes().await)
     }
 
     fn folders(&self) -> Result<Vec<String>, Error> {
-        let list = async || self.bucket.list_with_delimiter(Some(&self.prefix)).await;
+        let list = async || self.bucket().list_with_delimiter(Some(&self.prefix)).await;
         let folders = self.run("list", &self.prefix, list)?.common_prefixes;
         Ok(folders.iter().filter_map(|folder| folder.filename().map(str::to_owned)).collect())
     }
@@ -156,7 +184,7 @@ impl Store for Cloud {
 
         let mut names = Vec::new();
         loop {
-            let list = async || self.bucket.list_paginated(Some(&prefix), options.clone()).await;
+            let list = async || self.bucket().list_paginated(Some(&prefix), options.clone()).await;
             let page = self.run("list", &path, list)?;
             for object in page.result.objects {
                 match object.location.as_ref().strip_prefix(&prefix).filter(|name| !name.contains('/')) {
@@ -177,7 +205,7 @@ impl Store for Cloud {
     fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error> {
         self.run("delete in", &self.path(&[folder]), async || {
             let paths: Vec<_> = names.iter().map(|name| Ok(self.path(&[folder, name]))).collect();
-            let outcomes = self.bucket.delete_stream(stream::iter(paths).boxed());
+            let outcomes = self.bucket().delete_stream(stream::iter(paths).boxed());
             let is_missing = |outcome: &_| matches!(outcome, Err(object_store::Error::NotFound { .. }));
             outcomes.filter(|outcome| ready(!is_missing(outcome))).try_for_each(|_| ready(Ok(()))).await
         })

@@ -15,7 +15,7 @@ use object_store::{
 
 use super::{
     profile,
-    transport::{Connector, TokenFile},
+    transport::{Connector, NamedRegion, TokenFile},
 };
 
 /// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
@@ -97,6 +97,7 @@ const PROVIDERS: [Provider; 3] = [
     },
 ];
 
+#[derive(Clone)]
 pub struct Settings {
     pub scheme: &'static str,
     pub variables: BTreeMap<String, String>,
@@ -149,6 +150,12 @@ impl Settings {
         Ok(settings)
     }
 
+    pub fn in_region(&self, region: &str) -> Settings {
+        let mut settings = self.clone();
+        settings.variables.insert("AWS_REGION".into(), region.into());
+        settings
+    }
+
     fn get(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(String::as_str)
     }
@@ -189,7 +196,11 @@ impl Settings {
     }
 
     /// The inner error is the library's, and may repeat a setting.
-    pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn Bucket>>, String> {
+    pub fn build(
+        &self,
+        bucket: &str,
+        region: &NamedRegion,
+    ) -> Result<object_store::Result<Box<dyn Bucket>>, String> {
         self.check_addresses()?;
         let tls = tls::Settings {
             ca_file: self.get("AWS_CA_BUNDLE").map(Into::into),
@@ -209,7 +220,7 @@ impl Settings {
             .zip(service)
             .map(|(path, service)| TokenFile { path: path.into(), service });
         let has_token_file = token_file.is_some();
-        let connector = Connector { tls, token_file };
+        let connector = Connector { tls, token_file, region: region.clone() };
         let retry = self.retry.clone();
         Ok(match self.scheme {
             "s3" => {

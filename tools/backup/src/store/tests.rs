@@ -51,8 +51,13 @@ fn respond(socket: impl Read + Write, status: u16, body: &[u8]) -> io::Result<St
     while reader.read_line(&mut head)? > 2 {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     reader.read_exact(&mut vec![0; length.unwrap_or(0)])?;
+    let header = match status {
+        202 => "content-type: multipart/mixed; boundary=b",
+        301 => "x-amz-bucket-region: eu-west-1",
+        _ => "etag: 1",
+    };
     let start = format!(
-        "HTTP/1.1 {status} X\r\nconnection: close\r\netag: 1\r\ncontent-length: {}\r\n\r\n",
+        "HTTP/1.1 {status} X\r\nconnection: close\r\n{header}\r\ncontent-length: {}\r\n\r\n",
         body.len()
     );
     reader.get_mut().write_all(&[start.as_bytes(), body].concat())?;
@@ -77,8 +82,17 @@ fn with_cloud<T: Send + 'static>(
     variables: &[(&str, &str)],
     test: fn(Cloud) -> T,
 ) -> T {
+    with_retries(0, scheme, variables, test)
+}
+
+fn with_retries<T: Send + 'static>(
+    max_retries: usize,
+    scheme: &'static str,
+    variables: &[(&str, &str)],
+    test: fn(Cloud) -> T,
+) -> T {
     let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-    let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+    let retry = RetryConfig { max_retries, ..RetryConfig::default() };
     let settings = Settings { scheme, variables, retry };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime
@@ -124,6 +138,45 @@ fn a_deletion_from_google_needs_no_batch() {
     for head in heads {
         assert!(head.starts_with("DELETE /bucket/"), "{head}");
     }
+}
+
+#[test]
+fn a_batch_of_deletions_is_repeated_if_azure_was_too_busy_for_a_part() {
+    let batch = |status| {
+        format!(
+            "--b\r\nContent-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {status}\r\nx-ms-version: 1\r\n\r\n\r\n--b--\r\n"
+        )
+    };
+    let (endpoint, heads) =
+        serve(&[(202, batch("503 Busy").as_bytes()), (202, batch("202 Accepted").as_bytes())], None);
+    let variables = [
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "MDEyMzQ1Njc4OQ=="),
+        ("AZURE_STORAGE_ENDPOINT", &endpoint),
+        ("AZURE_ALLOW_HTTP", "true"),
+        ("AZURE_PROXY_URL", &endpoint),
+        ("AZURE_PROXY_EXCLUDES", "127.0.0.1"),
+    ];
+    with_retries(1, "az", &variables, |store| store.delete("f", &["a".into()])).unwrap();
+    assert_eq!(heads.iter().filter(|head| head.contains("comp=batch")).count(), 2);
+}
+
+#[test]
+fn the_region_that_s3_names_is_followed_once() {
+    const MALFORMED: (u16, &[u8]) =
+        (400, b"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>");
+    for refusal in [(301, &b""[..]), MALFORMED] {
+        let (endpoint, heads) = serve(&[refusal, EMPTY, refusal], None);
+        with_bucket(&endpoint, &[("AWS_DEFAULT_REGION", "eu-central-1")], |store| {
+            store.put("f", "n", Bytes::new()).unwrap();
+            assert_eq!(store.folders().unwrap_err().cause, Cause::Region);
+        });
+        let is_signed_for_it: Vec<_> = heads.iter().map(|head| head.contains("/eu-west-1/s3/")).collect();
+        assert_eq!(is_signed_for_it, [false, true, true]);
+    }
+
+    let (endpoint, _) = serve(&[(400, b"<Region>example.com/</Region>"), EMPTY], None);
+    assert!(with_bucket(&endpoint, &[], |store| store.folders()).is_err());
 }
 
 /// Serves one empty listing with a new certificate for `name`, which it writes to `bundle`. Returns the endpoint.
@@ -265,7 +318,10 @@ fn a_variable_on_which_the_library_would_panic_is_refused_by_name() {
             variables: [(name.into(), value.into())].into(),
             retry: RetryConfig::default(),
         };
-        assert!(settings.build("bucket").is_err_and(|error| error.starts_with(name)), "{name}");
+        assert!(
+            settings.build("bucket", &Arc::default()).is_err_and(|error| error.starts_with(name)),
+            "{name}"
+        );
     }
 }
 

@@ -4,12 +4,18 @@
 //! `object_store` signs the requests, so that we need no such code. They go through reqwest with the verifier of
 //! `net/tls`, which accepts a store's self-signed certificate where Go does.
 
-use std::{convert::Infallible, error::Error, io, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    error::Error,
+    io,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::stream;
 use http::{
-    HeaderValue, Uri,
+    HeaderValue, StatusCode, Uri,
     header::{AUTHORIZATION, CONTENT_LENGTH},
 };
 use http_body_util::{BodyExt as _, StreamBody};
@@ -21,7 +27,7 @@ use object_store::{
 use reqwest::{Body, Client, NoProxy, Proxy};
 use tokio::{sync::Notify, time::timeout};
 
-use super::listing;
+use super::{listing, refusal::element};
 
 /// Limits the handshakes of TCP and TLS. They share a slow link with the upload of a base.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +44,11 @@ const BYTES_PER_SECOND_MIN: usize = 8 << 10;
 pub struct Connector {
     pub tls: tls::Connector,
     pub token_file: Option<TokenFile>,
+    pub region: NamedRegion,
 }
+
+/// The bucket's region, once S3 has named it in a refusal. The library's errors lack the headers of a response.
+pub type NamedRegion = Arc<OnceLock<String>>;
 
 /// The file whose text authorizes a container at its service for credentials. The platform replaces it now and then.
 #[derive(Clone, Debug)]
@@ -87,7 +97,11 @@ impl HttpConnector for Connector {
         let client = self
             .client(options)
             .map_err(|error| object_store::Error::Generic { store: "HTTP", source: error.into() })?;
-        Ok(HttpClient::new(Transport { client, token_file: self.token_file.clone() }))
+        Ok(HttpClient::new(Transport {
+            client,
+            token_file: self.token_file.clone(),
+            region: self.region.clone(),
+        }))
     }
 }
 
@@ -95,6 +109,7 @@ impl HttpConnector for Connector {
 struct Transport {
     client: Client,
     token_file: Option<TokenFile>,
+    region: NamedRegion,
 }
 
 #[async_trait::async_trait]
@@ -102,6 +117,8 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (mut head, body) = request.into_parts();
         let is_listing = head.uri.query().is_some_and(listing::is_requested);
+        let is_batch =
+            head.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "comp=batch"));
         if let Some(file) = self.token_file.as_ref().filter(|file| file.service == head.uri) {
             head.headers.insert(AUTHORIZATION, file.read()?);
         }
@@ -124,6 +141,12 @@ impl HttpService for Transport {
         while let Some(piece) = unless_stalled(response.chunk(), &progress, STALL_TIMEOUT).await? {
             content.extend_from_slice(&piece);
         }
+        if let Some(region) = named_region(&response, &content) {
+            self.region.get_or_init(|| region);
+        }
+        if is_batch {
+            check_parts(&content)?;
+        }
         if is_listing && response.status().is_success() {
             let listing = listing::without_odd_names(&content);
             if !listing::is_genuine(&listing) {
@@ -134,6 +157,32 @@ impl HttpService for Transport {
             content = listing.into();
         }
         Ok(http::Response::from(response).map(|_| content.into()))
+    }
+}
+
+/// Returns the region that S3 names when it refuses a request for another. It becomes a part of a host name.
+fn named_region(response: &reqwest::Response, content: &[u8]) -> Option<String> {
+    if !matches!(response.status(), StatusCode::MOVED_PERMANENTLY | StatusCode::BAD_REQUEST) {
+        return None;
+    }
+
+    let header = response.headers().get("x-amz-bucket-region").and_then(|value| value.to_str().ok());
+    let region = header.or_else(|| element(str::from_utf8(content).ok()?, "Region"))?;
+    let is_label =
+        !region.is_empty() && region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    is_label.then(|| region.to_owned())
+}
+
+/// Azure accepts a batch of deletions even if it is too busy for some of them. The library repeats only a failed request.
+fn check_parts(batch: &[u8]) -> Result<(), HttpError> {
+    let text = String::from_utf8_lossy(batch);
+    let mut statuses = text.lines().filter_map(|line| line.strip_prefix("HTTP/1.1 "));
+    match statuses.find(|status| status.starts_with('5') || status.starts_with("429")) {
+        Some(status) => Err(HttpError::new_boxed(
+            HttpErrorKind::Request,
+            format!("a part of the batch has failed: {status}").into(),
+        )),
+        None => Ok(()),
     }
 }
 
