@@ -27,6 +27,9 @@
     - --peer-url={{ $peerUrl }}
     {{- if .v.backup.identitySecret }}
     - --identity=/key/backup.key
+    {{- if and (has "--unencrypted" .v.backup.extraArgs) (not .v.restore.url) }}
+    - --unencrypted
+    {{- end }}
     {{- end }}
     {{- end }}
     - --data-dir={{ $mount }}/data

@@ -20,7 +20,8 @@ spec:
             - name: verify
               {{- include "quorate.container" $c | nindent 14 }}
               command: [quorate, backup, verify, {{ print "--from=" $v.backup.url | quote }}, --max-age=10m
-                {{- if $v.backup.identitySecret }}, --identity=/key/backup.key{{ end }}]
+                {{- if $v.backup.identitySecret }}, --identity=/key/backup.key
+                {{- if has "--unencrypted" $v.backup.extraArgs }}, --unencrypted{{ end }}{{ end }}]
               args: {{ toJson $v.backup.verify.extraArgs }}
               # It needs memory for the keys, as a member does.
               resources: {{ toJson $v.resources }}

@@ -106,6 +106,15 @@ impl Archive {
         Ok(names.into_iter().filter_map(|(name, bytes)| Object::parse(chain, &name, bytes)).collect())
     }
 
+    /// Refuses a chain that the keys do not protect. Such a chain is not hidden from the choice, because a restore would then
+    /// take older data in silence.
+    pub fn check_trust(&self, chain: ChainName) -> Result<(), Error> {
+        match chain.key {
+            None if self.keys.demands_encryption() => Err(Error::Unencrypted(chain.to_string())),
+            _ => Ok(()),
+        }
+    }
+
     pub fn read(&self, object: &Object) -> Result<Bytes, Error> {
         let stored = match self.store.get(&object.chain.to_string(), &object.name()) {
             Err(error) if error.cause == Cause::NoObject => {

@@ -18,6 +18,11 @@ pub enum Error {
     NoKey { object: String },
     #[error("wrong key: {object} was encrypted for another key than those in --identity")]
     WrongKey { object: String },
+    #[error(
+        "{0} is not encrypted, so anyone who can write to the backup location could have forged it; if it is yours, add \
+         --unencrypted, and otherwise choose another --chain from `quorate backup list`"
+    )]
+    Unencrypted(String),
     #[error("DAMAGED: {object}: {reason}")]
     Damaged { object: String, reason: String },
     #[error("DAMAGED: {0}")]

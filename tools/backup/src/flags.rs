@@ -5,6 +5,10 @@ use cobra::flag::{Flag, Kind};
 pub const FROM: Flag = Flag::string("from", "", "the backup location: a directory, or s3://BUCKET/PREFIX");
 pub const IDENTITY: Flag =
     Flag::new("identity", Kind::StringArray, "", "file with a private key; may be repeated");
+pub const UNENCRYPTED: Flag = Flag::bool(
+    "unencrypted",
+    "with --identity: also accept an unencrypted chain, which needs no key to forge",
+);
 pub const INSTANCE: Flag =
     Flag::bool("instance-credentials", "get this machine's credentials from the cloud's metadata service");
 pub const CHAIN: Flag =

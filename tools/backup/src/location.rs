@@ -6,7 +6,7 @@ use cobra::{
 };
 
 use crate::{
-    flags::{FROM, IDENTITY, INSTANCE},
+    flags::{FROM, IDENTITY, INSTANCE, UNENCRYPTED},
     format::keys::Keys,
     moment,
     store::{Cloud, Directory, Store},
@@ -65,17 +65,19 @@ impl<'a> Location<'a> {
 /// The options with which a command opens a store.
 pub struct StoreAccess {
     pub(crate) identity_files: Vec<String>,
+    allows_unencrypted: bool,
     /// True with [`INSTANCE`].
     pub(crate) may_ask_instance: bool,
     waits_out_outages: bool,
 }
 
 impl StoreAccess {
-    /// The command must have the flag [`INSTANCE`], and may have [`IDENTITY`].
+    /// The command must have the flag [`INSTANCE`], and may have both [`IDENTITY`] and [`UNENCRYPTED`].
     pub fn parse(flags: &Flags) -> StoreAccess {
         let takes_keys = flags.lookup(IDENTITY.name).is_some();
         StoreAccess {
             identity_files: if takes_keys { flags.strings(IDENTITY.name).to_vec() } else { Vec::new() },
+            allows_unencrypted: takes_keys && flags.bool(UNENCRYPTED.name),
             may_ask_instance: flags.bool(INSTANCE.name),
             // The writer and the doctor have no `--from`. They report an outage at once.
             waits_out_outages: flags.lookup(FROM.name).is_some(),
@@ -83,7 +85,7 @@ impl StoreAccess {
     }
 
     pub(crate) fn read_keys(&self) -> Result<Keys, Failure> {
-        let mut keys = Keys::default();
+        let mut keys = Keys::new(self.allows_unencrypted);
         for file in &self.identity_files {
             keys.add_identity_file(file.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
         }

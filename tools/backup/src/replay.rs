@@ -43,6 +43,7 @@ pub struct Replayed {
 
 impl Replay<'_> {
     pub fn run(&self, scratch: Scratch) -> Result<Replayed, Error> {
+        self.archive.check_trust(self.branch.chain())?;
         if self.checks_revisions && self.branch.differs {
             let chain = self.branch.chain().to_string();
             return Err(Error::BaseDiffers { chain, member_id: self.branch.first().writer });

@@ -29,7 +29,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// The command must have the flag [`crate::flags::INSTANCE`], and may have [`crate::flags::IDENTITY`].
+    /// The command must have the flags of [`StoreAccess::parse`].
     pub fn open(url: &str, flags: &Flags) -> Result<Source, Failure> {
         Source::open_with(url, &StoreAccess::parse(flags))
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME, UNENCRYPTED};
 use cobra::{
     exit::{self, Outcome, bad_args},
     flag::{Flag, Kind, Values},
@@ -49,6 +49,7 @@ pub static COMMAND: Command<()> = Command {
         TO_REVISION,
         CHAIN,
         IDENTITY,
+        UNENCRYPTED,
         INSTANCE,
         Flag::bool(
             "skip-hash-check",

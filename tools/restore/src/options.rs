@@ -7,7 +7,7 @@ use std::io::{IsTerminal as _, stdin};
 
 use backup::{
     ReplayOptions, StoreAccess,
-    flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+    flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME, UNENCRYPTED},
 };
 use cobra::{
     exit::{Outcome, bad_args},
@@ -19,8 +19,15 @@ use terminal::argument;
 use crate::prompt::Confirmation;
 
 /// The flags that only a continuous backup can use.
-const BACKUP_FLAGS: [&str; 6] =
-    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
+const BACKUP_FLAGS: [&str; 7] = [
+    TO_TIME.name,
+    TO_REVISION.name,
+    CHAIN.name,
+    IDENTITY.name,
+    UNENCRYPTED.name,
+    INSTANCE.name,
+    "skip-hash-check",
+];
 
 pub struct Options<'a> {
     pub mode: Mode<'a>,
@@ -157,7 +164,7 @@ fn repeated_arguments(flags: &Flags) -> String {
     for flag in ["from", "identity"] {
         words.extend(flags.strings(flag).iter().map(|value| format!(" --{flag} {}", argument(value))));
     }
-    for flag in ["chain", "instance-credentials", "skip-hash-check", "force"] {
+    for flag in ["chain", "unencrypted", "instance-credentials", "skip-hash-check", "force"] {
         if flags.changed(flag) {
             words += &format!(" --{flag}={}", argument(flags.text(flag)));
         }

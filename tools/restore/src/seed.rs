@@ -34,7 +34,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         listed_urls: Vec::new(),
     };
 
-    // The chart passes `--identity` whatever the source is.
+    // The chart passes `--identity` and `--unencrypted` whatever the source is.
     let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
     let from = flags.string(FROM.name).to_owned();
     let options = Options {

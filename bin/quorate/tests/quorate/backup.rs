@@ -137,6 +137,7 @@ fn a_wrong_delete_is_undone() {
         1,
         "Equal hashes: 1. They cover 0 of 0 writes.",
     );
+    expect(quorate(dir, "trial --data-dir data --compare-interval 0"), 128, "must be positive");
     writer.signal(Signal::SIGTERM).expect("it runs");
     assert!(writer.wait().expect("it exits").success());
     member.kill();
@@ -191,7 +192,11 @@ fn a_writer_that_only_writes_waits_for_its_member() {
 
 /// Runs a writer until the store has `chains` whole chains.
 fn ship_until(dir: &Path, data: &str, chains: usize) {
-    let mut run = quorate(dir, &format!("backup run --data-dir {data} --to store --write-only"));
+    ship_with(dir, &format!("--data-dir {data} --write-only"), chains);
+}
+
+fn ship_with(dir: &Path, flags: &str, chains: usize) {
+    let mut run = quorate(dir, &format!("backup run --to store {flags}"));
     let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
     let has_hash =
         |chain: &&String| names(&dir.join("store").join(chain)).iter().any(|name| name.starts_with("hash-"));
@@ -205,6 +210,47 @@ fn ship_until(dir: &Path, data: &str, chains: usize) {
 }
 
 #[test]
+fn with_a_key_an_unencrypted_chain_needs_consent() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    fs::create_dir(dir.join("store")).expect("a directory");
+    let keyed = |line: &str| quorate(dir, &format!("{line} --from store --identity key"));
+    let _member = start(dir, "data");
+    expect(quorate(dir, "backup keygen --output key"), 0, "age1");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    ship_until(dir, "data", 1);
+
+    for line in [
+        "backup verify",
+        "backup verify --all",
+        "backup restore --output db",
+        "backup seed --data-dir seeded --name b --peer-url unix://localhost:8 --hosts b=unix://localhost:9",
+        "restore --data-dir copy --copy --name c --peer-urls unix://localhost:7 --yes",
+        "undo greeting --to-revision 2",
+    ] {
+        let run = |line: &str| {
+            let mut invocation = keyed(line);
+            if line.contains("--copy") {
+                invocation.command.env_remove("ETCDCTL_ENDPOINTS");
+            }
+            invocation
+        };
+        expect(run(line), 1, "could have forged it; if it is yours, add --unencrypted");
+        expect(run(&format!("{line} --unencrypted")), 0, "");
+    }
+
+    // The agents get a key, and their earlier chain stays for a while.
+    ship_with(dir, "--data-dir data --identity key", 2);
+    expect(keyed("backup restore --output latest"), 0, "Restored revision 4,");
+    expect(keyed("backup verify --all"), 0, "not verified, since it is not encrypted");
+    expect(keyed("backup restore --output early --to-revision 2"), 1, "add --unencrypted");
+
+    let encrypted = dir.join("store").join(&names(&dir.join("store"))[1]);
+    fs::write(encrypted.join(&names(&encrypted)[0]), "cut").expect("a file");
+    expect(keyed("backup restore --output part"), 3, "An earlier part of the backup is left out");
+}
+
+#[test]
 fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
@@ -215,6 +261,7 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     ship_until(dir, "real", 1);
     expect(backup("verify --max-age 1h"), 0, "The hashes confirm the keys up to revision 3.");
     expect(backup("verify --max-age 1ms"), 1, "--max-age is 1ms");
+    expect(backup("verify --max-age 1ms --max-age 0"), 0, "verified");
     member.kill();
     member = start(dir, "empty");
     ship_until(dir, "empty", 2);
@@ -229,7 +276,8 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
         0,
         "WARNING: the backup location also has older data",
     );
-    expect(backup("expire --keep-for 1s --keep-chains 1 --apply"), 0, "No chain has expired");
+    expect(backup("expire --keep-for 0 --keep-chains 1 --apply"), 0, "No chain has expired");
+    expect(backup("expire --keep-for 3min"), 0, "No chain has expired");
     let said = expect(backup(&format!("restore --output db --chain {}", chains[0])), 0, " old.");
     let printed = said.lines().find_map(|line| line.strip_prefix("  etcdutl ")).expect("a command");
     expect(named("etcdutl", dir, &printed.replace('\'', "")), 0, "");
@@ -265,6 +313,11 @@ fn bad_settings_are_named_before_anything_is_written() {
         ("run --data-dir . --to store --recipient key", "not a public key"),
         ("run --data-dir . --to store --keep-for week", "--keep-for: \"week\" is not a valid duration"),
         ("run --data-dir . --to store --keep-chains 0", "at least 1"),
+        ("run --data-dir . --to store --keep-for 0", "write --keep-for forever"),
+        ("run --data-dir . --to store --keep-for 3m --keep-chains 5", "write 93d or 3min"),
+        ("expire --from store --keep-for 0d", "write --keep-for forever"),
+        ("run --data-dir . --data-dir absent --to= --to store", "--data-dir \"absent\""),
+        ("keygen --output -", "cannot write to standard output"),
         ("run --data-dir . --to store --write-only --keep-for 1d", "--write-only forbids"),
         ("run --data-dir . --to store --work-dir absent", "choose another --work-dir"),
         ("run --data-dir . --to store/inner", "is inside --data-dir"),
@@ -279,6 +332,7 @@ fn bad_settings_are_named_before_anything_is_written() {
     ] {
         assert!(!expect(quorate(dir, &format!("backup {line}")), 128, part).contains("secret@"));
     }
+    expect(quorate(dir, "backup run --data-dir . --to store --to other"), 1, "takes only one value");
     expect(
         quorate(dir, "backup restore --from store --output db"),
         1,

@@ -70,6 +70,17 @@ def test_protections(chart, programs) -> None:
     assert accepted == 26
 
 
+def test_unencrypted_backup(chart) -> None:
+    """With a key, the verification and the restore accept unencrypted chains only from a location that the release writes so."""
+    keyed = ["backup.url=/backup/a", "backup.existingClaim=c", "backup.identitySecret=key", "founding=false", "restore.enabled=true"]
+    plain = "backup.extraArgs={--unencrypted}"
+    for values, accepts in [([], [False, False]), ([plain], [True, True]), ([plain, "restore.url=/backup/b"], [True, False])]:
+        found = objects(*keyed, *values)
+        verify = found["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]
+        restore = found["StatefulSet"]["spec"]["template"]["spec"]["initContainers"][-1]
+        assert ["--unencrypted" in container["command"] for container in [verify, restore]] == accepts
+
+
 def test_conventions(chart) -> None:
     """Common labels, annotations and extra volumes reach their objects, and the security context adapts to OpenShift."""
     everything = [

@@ -14,7 +14,7 @@ use crate::{
     catalog::{Chain, histories},
     error::Error,
     format::name::ChainName,
-    retention::{self, last_chains},
+    retention::{self, Retention, last_chains},
 };
 
 /// A chain with an object of at most this age is still being written.
@@ -32,7 +32,8 @@ enum Selection<'a> {
     Chain(&'a str),
     /// All chains of the history that has the chain of this name.
     History(&'a str),
-    Expired(RetentionOptions<'a>),
+    /// `None` if nothing expires.
+    Expired(Option<Retention>),
 }
 
 impl Options<'_> {
@@ -40,7 +41,7 @@ impl Options<'_> {
         let given = |name| flags.changed(name).then(|| flags.string(name));
         let has_rule = flags.changed("keep-for") || flags.changed("keep-chains");
         let selection = match (given("chain"), given("history")) {
-            (None, None) => Selection::Expired(RetentionOptions::parse(flags)),
+            (None, None) => Selection::Expired(RetentionOptions::parse(flags).resolve()?),
             (Some(name), None) if !has_rule => Selection::Chain(name),
             (None, Some(name)) if !has_rule => Selection::History(name),
             _ => return Err(bad_args("give only one of --chain, --history and the --keep flags")),
@@ -119,7 +120,7 @@ fn select(selection: &Selection<'_>, chains: &[Chain], now: Timestamp) -> Result
             Ok(timelines.flat_map(|timeline| &timeline.chains).map(|chain| chain.name).collect())
         }
         Selection::Expired(rule) => {
-            let Some(retention) = rule.resolve()? else { return Ok(Vec::new()) };
+            let Some(retention) = rule else { return Ok(Vec::new()) };
             Ok(histories(chains).iter().flat_map(|history| retention.expired(history, now)).collect())
         }
     }

@@ -34,6 +34,7 @@ impl StoreOptions<'_> {
 pub struct RetentionOptions<'a> {
     keep_for: &'a str,
     keep_chains: usize,
+    is_count_given: bool,
 }
 
 impl RetentionOptions<'_> {
@@ -41,15 +42,32 @@ impl RetentionOptions<'_> {
         RetentionOptions {
             keep_for: flags.string("keep-for"),
             keep_chains: flags.uint("keep-chains") as usize,
+            is_count_given: flags.changed("keep-chains"),
         }
     }
 
-    /// Returns `None` if nothing expires.
+    /// Returns `None` if nothing expires. Refuses the ages that an operator may have meant to be much longer.
     pub fn resolve(&self) -> Result<Option<Retention>, Failure> {
-        match (self.keep_for, self.keep_chains) {
-            (_, 0) => Err(bad_args("--keep-chains must be at least 1")),
-            ("forever", _) => Ok(None),
-            (age, count) => Ok(Some(Retention { age: duration("keep-for", age)?, count })),
+        let text = self.keep_for.trim();
+        if self.keep_chains == 0 {
+            return Err(bad_args("--keep-chains must be at least 1"));
+        } else if text == "forever" {
+            return Ok(None);
         }
+
+        let age = duration("keep-for", text)?;
+        if age.is_zero() && !self.is_count_given {
+            return Err(bad_args(
+                "--keep-for 0 would delete all but the newest chains; write --keep-for forever to delete nothing, or add \
+                 --keep-chains to keep only that many",
+            ));
+        }
+        if let Some(number) = text.strip_suffix('m').and_then(|number| number.trim().parse::<u32>().ok()) {
+            return Err(bad_args(format!(
+                "--keep-for {text} could be months or minutes; write {}d or {number}min",
+                u64::from(number) * 31
+            )));
+        }
+        Ok(Some(Retention { age, count: self.keep_chains }))
     }
 }

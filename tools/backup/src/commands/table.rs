@@ -6,7 +6,7 @@ use cobra::{
 };
 use follow::flags::{DATA_DIR, WAL_DIR, WORK_DIR};
 
-use crate::flags::{CHAIN, FROM, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use crate::flags::{CHAIN, FROM, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME, UNENCRYPTED};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -53,8 +53,8 @@ const RUN: Command = Command {
         "run --data-dir DIR --to URL [options]",
         "Backs up a running member continuously",
         &[
-            DATA_DIR,
-            WAL_DIR,
+            DATA_DIR.overridable(),
+            WAL_DIR.overridable(),
             WORK_DIR,
             Flag::string("to", "", "the backup location: a directory, or s3://BUCKET/PREFIX").required(),
             Flag::new("recipient", Kind::Strings, "", "public key to encrypt for; may be repeated"),
@@ -63,7 +63,10 @@ const RUN: Command = Command {
                 ..IDENTITY
             },
             Flag::bool("verify", "restore each chain and compare hashes; on by default with --identity"),
-            Flag::bool("unencrypted", "allow an unencrypted backup in a bucket, or after an encrypted chain"),
+            Flag {
+                usage: "allow an unencrypted backup in a bucket, or after an encrypted chain",
+                ..UNENCRYPTED
+            },
             INSTANCE,
             Flag::string("base-interval", "24h", "start a new chain after this time"),
             KEEP_FOR,
@@ -73,12 +76,14 @@ const RUN: Command = Command {
                 "password-file",
                 "",
                 "file with the password of --user; a changed password needs no restart",
-            ),
+            )
+            .overridable(),
             Flag::bool(
                 "keep-trying",
                 "never exit after an error; reconnect to the member and the backup location instead",
             ),
-            Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
+            Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382")
+                .overridable(),
         ],
         Action::Run,
     )
@@ -97,6 +102,7 @@ const RESTORE: Command = Command {
             TO_TIME,
             TO_REVISION,
             IDENTITY,
+            UNENCRYPTED,
             INSTANCE,
             CHAIN,
             SKIP_HASH_CHECK,
@@ -125,6 +131,7 @@ const SEED: Command = Command {
             TO_TIME,
             TO_REVISION,
             IDENTITY,
+            UNENCRYPTED,
             INSTANCE,
             CHAIN,
             SKIP_HASH_CHECK,
@@ -144,14 +151,15 @@ const VERIFY: Command = Command {
         &[
             FROM.required(),
             IDENTITY,
+            UNENCRYPTED,
             INSTANCE,
             CHAIN,
             Flag::bool("all", "verify every chain, and check that a restore needs no --chain"),
             Flag::string(
                 "max-age",
                 "1h",
-                "fail if the latest restorable state is older than this; with --chain, only if given",
-            ),
+                "fail if the latest restorable state is older than this; 0 for no limit; with --chain, only if given",
+            ).overridable(),
             WORK_DIR,
             Flag::new(
                 "record",

@@ -39,7 +39,7 @@ pub struct Options<'a> {
     /// The value of `--chain`; empty with `verifies_all`.
     selector: &'a str,
     verifies_all: bool,
-    /// `None` if the operator has chosen a chain, which may be old on purpose.
+    /// `None` without a limit. A chain that the operator has chosen has none by default, since it may be old on purpose.
     age_max: Option<SignedDuration>,
     /// True if the result is written to the store.
     records: bool,
@@ -58,7 +58,7 @@ impl Options<'_> {
             work_dir: WorkDir::parse(flags),
             selector: flags.string(CHAIN.name),
             verifies_all: flags.bool("all"),
-            age_max,
+            age_max: age_max.filter(|age| !age.is_zero()),
             records: flags.bool("record"),
         })
     }
@@ -80,7 +80,9 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let time = if options.verifies_all && !finished.is_empty() {
         verifier.verify_all(&finished)?;
         // Each chain may be sound while a restore without `--chain` fails.
-        choose(&archive, &chains, Target::Latest, "")?.last().until
+        let latest = choose(&archive, &chains, Target::Latest, "")?;
+        archive.check_trust(latest.chain())?;
+        latest.last().until
     } else {
         verifier.verify(selector)?
     };
@@ -102,7 +104,13 @@ impl Verifier<'_> {
         let mut codes = Vec::new();
         for chain in chains {
             self.interrupt.check().map_err(Error::from)?;
-            if let Err(Failure { code, message }) = self.verify(&chain.name.to_string()) {
+            // The chains from before the agents had a key stay for a while, and are no fault of the backup.
+            if self.archive.check_trust(chain.name).is_err() {
+                write_line(&format!(
+                    "{}: not verified, since it is not encrypted; --unencrypted includes it",
+                    chain.name
+                ))?;
+            } else if let Err(Failure { code, message }) = self.verify(&chain.name.to_string()) {
                 complain!("Error: {}", message.unwrap_or_default());
                 codes.push(code);
             }

@@ -13,7 +13,11 @@ use follow::{
 use jiff::SignedDuration;
 
 use super::options::{RetentionOptions, duration};
-use crate::{flags::IDENTITY, location::StoreAccess, writer::Settings};
+use crate::{
+    flags::{IDENTITY, UNENCRYPTED},
+    location::StoreAccess,
+    writer::Settings,
+};
 
 /// Small enough for one put, and for several to be in memory.
 const OBJECT_BYTES: usize = 16 << 20;
@@ -75,7 +79,7 @@ fn settings(flags: &Flags) -> Result<Settings, Failure> {
         object_bytes: OBJECT_BYTES,
         retention: RetentionOptions::parse(flags).resolve()?,
         switch_logs_max: SWITCH_LOGS_MAX,
-        may_drop_key: flags.bool("unencrypted"),
+        may_drop_key: flags.bool(UNENCRYPTED.name),
         verifies: if flags.changed("verify") { flags.bool("verify") } else { flags.changed(IDENTITY.name) },
         is_write_only,
     })

@@ -39,9 +39,20 @@ pub enum Unopened {
 pub struct Keys {
     recipients: Vec<Recipient>,
     identities: Vec<Identity>,
+    /// True with [`crate::flags::UNENCRYPTED`].
+    allows_unencrypted: bool,
 }
 
 impl Keys {
+    pub fn new(allows_unencrypted: bool) -> Keys {
+        Keys { allows_unencrypted, ..Keys::default() }
+    }
+
+    /// True if only an encrypted chain may be restored. Any other can be forged without a key.
+    pub fn demands_encryption(&self) -> bool {
+        !self.identities.is_empty() && !self.allows_unencrypted
+    }
+
     /// Returns a new key file in the format of `age-keygen`, and its public key.
     pub fn generate() -> (String, String) {
         let identity = Identity::generate();

@@ -120,6 +120,10 @@ impl Source {
                     chains = chains.iter().map(|chain| without(chain, &object)).collect()
                 }
                 Err(error) if error.is_damage() => chains.retain(|chain| chain.name != branch.chain()),
+                Err(error @ Error::Unencrypted(_)) => {
+                    complain!("An earlier part of the backup is left out: {error}");
+                    break;
+                }
                 Err(error) => return Err(error),
             }
         }

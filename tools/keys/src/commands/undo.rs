@@ -4,7 +4,7 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use backup::{
     Target,
-    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME, UNENCRYPTED},
 };
 use cobra::{
     exit::{self, Failure, Outcome, bad_args, write_line, write_out},
@@ -87,6 +87,7 @@ pub static COMMAND: Command<()> = Command {
         Flag { usage: "a snapshot file, or a backup location: a directory, or s3://BUCKET/PREFIX", ..FROM },
         TO_TIME,
         IDENTITY,
+        UNENCRYPTED,
         INSTANCE,
         Flag {
             usage: "use only this chain; \"quorate backup list\" and error messages show the names",
@@ -131,8 +132,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let mut undo = args.undo();
         let open = |origin| undo_source::open(&cluster, &undo.span(), origin, &run.flags, &interrupt);
         let opened = args.origin.as_ref().map(open).transpose()?;
-        if let Some(Opened { replica, revision, .. }) = &opened {
-            undo.past = Past::Backup { replica, revision: *revision };
+        if let Some(Opened { replica, revision, is_other_cluster, .. }) = &opened {
+            undo.past = Past::Backup { replica, revision: *revision, is_other_cluster: *is_other_cluster };
         }
 
         let run = Run { cluster: &cluster, undo, args: &args, wants_json, interrupt: &interrupt };
@@ -290,7 +291,8 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
     }
 
     let backup_flags =
-        [TO_TIME, IDENTITY, INSTANCE, CHAIN, WORK_DIR, OTHER_HISTORY, WILL_RESTART].map(|flag| flag.name);
+        [TO_TIME, IDENTITY, UNENCRYPTED, INSTANCE, CHAIN, WORK_DIR, OTHER_HISTORY, WILL_RESTART]
+            .map(|flag| flag.name);
     if let Some(name) = backup_flags.iter().find(|name| flags.changed(name) && !flags.changed(FROM.name)) {
         return Err(bad_args(format!("--{name} needs a backup; name it with --from")));
     }

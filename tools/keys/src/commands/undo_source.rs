@@ -5,7 +5,7 @@ use std::path::Path;
 
 use backup::{
     Replayed, Source, Target,
-    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_TIME},
+    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_TIME, UNENCRYPTED},
 };
 use client::method;
 use cobra::{
@@ -40,7 +40,7 @@ pub struct Origin<'a> {
 impl<'a> Origin<'a> {
     /// Returns `None` without `--from`.
     pub fn parse(flags: &'a Flags, target: Target) -> Option<Origin<'a>> {
-        let store_flags = [TO_TIME, IDENTITY, INSTANCE, CHAIN].map(|flag| flag.name);
+        let store_flags = [TO_TIME, IDENTITY, UNENCRYPTED, INSTANCE, CHAIN].map(|flag| flag.name);
         flags.changed(FROM.name).then(|| Origin {
             location: flags.string(FROM.name),
             target,

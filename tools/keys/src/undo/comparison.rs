@@ -164,10 +164,14 @@ impl<'a> Comparison<'a> {
         let Mismatch { past, present, object, .. } = mismatch;
         let is_leased = past.iter().chain(present).any(|row| row.lease != 0)
             || object.as_ref().is_some_and(|it| it.kind == Kind::Lease);
+        // An object that moves to another cluster must arrive there, or its finalizer never runs. It replaces no object,
+        // which Kubernetes would then delete.
+        let is_moved =
+            present.is_none() && matches!(self.undo.past, Past::Backup { is_other_cluster: true, .. });
 
         if self.written_later.contains(&mismatch.row().key[..]) {
             Some(Action::WrittenLater)
-        } else if past.is_some() && object.as_ref().is_some_and(|it| it.is_terminating) {
+        } else if past.is_some() && !is_moved && object.as_ref().is_some_and(|it| it.is_terminating) {
             Some(Action::Terminating)
         } else {
             (is_leased && !self.undo.touches_leased).then_some(Action::Leased)

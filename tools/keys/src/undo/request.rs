@@ -26,7 +26,7 @@ pub enum Past<'a> {
     /// A revision of the cluster's own history.
     Revision(i64),
     /// A revision of a snapshot or of a replayed backup.
-    Backup { replica: &'a Replica, revision: i64 },
+    Backup { replica: &'a Replica, revision: i64, is_other_cluster: bool },
 }
 
 impl Undo<'_> {

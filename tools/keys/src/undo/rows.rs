@@ -24,7 +24,7 @@ impl<'a> Rows<'a> {
             Past::Revision(revision) => {
                 Rows::Cluster { pages: Pages::with_values(cluster, span, revision), page: VecDeque::new() }
             }
-            Past::Backup { replica, revision } => {
+            Past::Backup { replica, revision, .. } => {
                 let range = span.clone();
                 let scan = Scan::new(range, revision, Collect::Rows(usize::MAX));
                 Rows::Backup { replica, scan, page: VecDeque::new() }
@@ -55,7 +55,7 @@ impl<'a> Rows<'a> {
 pub async fn get(cluster: &Cluster, key: &[u8], state: Past<'_>) -> Result<Option<KeyValue>, Error> {
     Ok(match state {
         Past::Revision(revision) => cluster.get(key, revision).await?.0,
-        Past::Backup { replica, revision } => {
+        Past::Backup { replica, revision, .. } => {
             replica.state().mvcc().row(key, revision).map(|row| read(replica, row)).transpose()?
         }
     })
