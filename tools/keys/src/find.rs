@@ -37,9 +37,21 @@ pub struct Found {
     pub revision: i64,
     pub keys: Vec<Raw>,
     pub searched_keys: u64,
+    /// The keys that were not found, and whose values [`Reveal::secrets`] would have searched.
+    pub skipped_secrets: u64,
+    /// The keys that were not found, and whose values Kubernetes has encrypted.
+    pub skipped_encrypted: u64,
     /// The keys that a limit has left unsearched, and the key after which they begin.
     pub remaining_keys: u64,
     pub continue_after: Option<Raw>,
+}
+
+/// The result for one key.
+enum Verdict {
+    Found,
+    Absent,
+    Secret,
+    Encrypted,
 }
 
 impl Search<'_> {
@@ -47,13 +59,24 @@ impl Search<'_> {
         self.word.is_empty() || text.windows(self.word.len()).any(|part| part.eq_ignore_ascii_case(self.word))
     }
 
-    fn matches(&self, row: &KeyValue) -> bool {
-        let is_shown = |reveal: Reveal| match Value::stored(row, reveal) {
-            Value::Hidden | Value::Encrypted { .. } => false,
-            Value::Kubernetes { yaml, has_hidden_values: true, .. } => self.is_in(yaml.as_bytes()),
-            _ => true,
-        };
-        self.is_in(&row.key) || self.is_in(&row.value) && self.values.is_some_and(is_shown)
+    /// A Secret is skipped whether or not its hidden part has the word, so that a count confirms no guess of a password.
+    fn examine(&self, row: &KeyValue) -> Verdict {
+        if self.is_in(&row.key) {
+            return Verdict::Found;
+        }
+        let Some(reveal) = self.values else { return Verdict::Absent };
+
+        let plain = kube::unframe(&row.value).unwrap_or(row.value[..].into());
+        let is_in_value = self.is_in(&plain);
+        match kube::may_be_concealed(&row.key, &plain).then(|| Value::stored(row, reveal)) {
+            Some(Value::Encrypted { .. }) => Verdict::Encrypted,
+            Some(Value::Kubernetes { yaml, .. }) if is_in_value && self.is_in(yaml.as_bytes()) => {
+                Verdict::Found
+            }
+            Some(value) if value.is_hidden() => Verdict::Secret,
+            _ if is_in_value => Verdict::Found,
+            _ => Verdict::Absent,
+        }
     }
 }
 
@@ -83,9 +106,14 @@ pub async fn find(
 
         for row in &page {
             found.searched_keys += 1;
-            if search.matches(row) {
-                bytes += row.key.len();
-                found.keys.push(Raw(row.key.to_vec()));
+            match search.examine(row) {
+                Verdict::Found => {
+                    bytes += row.key.len();
+                    found.keys.push(Raw(row.key.to_vec()));
+                }
+                Verdict::Absent => {}
+                Verdict::Secret => found.skipped_secrets += 1,
+                Verdict::Encrypted => found.skipped_encrypted += 1,
             }
 
             let has_found_enough = found.keys.len() >= search.found_max || bytes >= FOUND_BYTES_MAX;

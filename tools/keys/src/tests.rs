@@ -20,10 +20,12 @@ fn listings() {
             revision: 1,
             keys: vec![Raw(b"k".to_vec())],
             searched_keys: 2,
+            skipped_secrets: 4,
+            skipped_encrypted: 5,
             remaining_keys: 3,
             continue_after: Some(Raw(b"k".to_vec())),
         },
-        r#"{"revision":1, "keys":[{"text":"k", "base64":"aw=="}], "searched_keys":2,
+        r#"{"revision":1, "keys":[{"text":"k", "base64":"aw=="}], "searched_keys":2, "skipped_secrets":4, "skipped_encrypted":5,
             "remaining_keys":3, "continue_after":{"text":"k", "base64":"aw=="}}"#,
     );
     pin(

@@ -24,6 +24,7 @@ pub use yaml::document as yaml;
 
 /// A longer value is not decoded. The API server refuses objects above 3 MiB, and decoding multiplies the size.
 const VALUE_BYTES_MAX: usize = 4 << 20;
+const ENCRYPTED: &[u8] = b"k8s:enc:";
 /// The provider's and the key's names must end within this many bytes. Real ones take a few dozen.
 const ENCRYPTION_HEADER_BYTES_MAX: usize = 512;
 
@@ -84,10 +85,17 @@ impl Object {
     }
 }
 
+/// False if the key and its [unframed](unframe) value are certainly neither a Secret nor encrypted. It is much faster than
+/// [`decode`].
+#[must_use]
+pub fn may_be_concealed(key: &[u8], value: &[u8]) -> bool {
+    is_secret_key(key) || value.starts_with(ENCRYPTED) || value.array_windows().any(|part| part == b"Secret")
+}
+
 /// Returns `None` if the value is damaged, or is not something that Kubernetes stores.
 #[must_use]
 pub fn decode(value: &[u8], secrets: Secrets) -> Option<Stored> {
-    if let Some(rest) = value.strip_prefix(b"k8s:enc:") {
+    if let Some(rest) = value.strip_prefix(ENCRYPTED) {
         return encrypted(rest);
     }
 

@@ -80,12 +80,24 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
         }
 
         found.keys.iter().try_for_each(|key| write_line(&name(key)))?;
+        let skipped = [
+            (found.skipped_secrets, "of Kubernetes' Secrets; --show-secrets searches such values"),
+            (found.skipped_encrypted, "that Kubernetes has encrypted"),
+        ];
+        for (count, reason) in skipped.iter().filter(|(count, _)| *count > 0) {
+            complain!("Not searched: {} {reason}.", counted(*count, "value"));
+        }
+
         if let Some(last) = &found.continue_after {
             let next =
                 key_argument(&last.0).map_or("--limit 0 --keys-max 0".into(), |key| format!("--after {key}"));
             complain!("Not searched: {}. To continue, add {next}", counted(found.remaining_keys, "key"));
         } else if found.keys.is_empty() {
-            complain!("None of {} has {}.", counted(found.searched_keys, "key"), name(search.word));
+            let searched = found.searched_keys - found.skipped_secrets - found.skipped_encrypted;
+            let noun = if searched < found.searched_keys { "other key" } else { "key" };
+            let place =
+                if search.values.is_some() { "" } else { " in its name; --values searches the values too" };
+            complain!("None of {} has {}{place}.", counted(searched, noun), name(search.word));
         }
         Ok(())
     })

@@ -184,7 +184,7 @@ fn find_is_bounded_and_keeps_secrets() {
     assert_eq!(fixture.expect("find SECRET", 0, ""), "/registry/secrets/n/s\n");
     fixture.expect("find value-33 /a/", 0, "None of 40 keys");
     fixture.expect("find value-33 --values", 0, "/a/33\n");
-    fixture.expect("find hunter --values", 0, "None of 41 keys");
+    fixture.expect("find hunter --values", 0, "None of 40 other keys");
     fixture.expect("find hunter --values --show-secrets", 0, "/n/s\n");
     fixture.expect(
         "find 7 --limit 2",
@@ -192,4 +192,63 @@ fn find_is_bounded_and_keeps_secrets() {
         "/a/07\n/a/17\nNot searched: 23 keys. To continue, add --after /a/17",
     );
     fixture.expect("find 7 --after /a/17 --keys-max 12", 0, "/a/27\nNot searched: 11 keys");
+}
+
+#[test]
+fn find_counts_the_values_that_it_skips() {
+    let fixture = Fixture::new("");
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"}, "stringData": {"a": "hunter2"}});
+    fixture.put("/copy", secret.to_string());
+    fixture.put("/plain", "hunter1");
+    fixture.put("/registry/secrets/n/s", "hunter2");
+    fixture.put("/registry/configmaps/n/c", "k8s:enc:aescbc:v1:key:x");
+
+    let encrypted = "Not searched: 1 value that Kubernetes has encrypted.\n";
+    for word in ["hunter", "hunter2", "absent"] {
+        let said = fixture.expect(
+            &format!("find {word} --values"),
+            0,
+            "Not searched: 2 values of Kubernetes' Secrets",
+        );
+        assert!(said.contains(encrypted) && !said.contains("/copy"), "{said}");
+    }
+    fixture.expect("find shop --values", 0, "/copy\nNot searched: 1 value of");
+    assert_eq!(
+        fixture.expect("find hunter2 --values --show-secrets", 0, ""),
+        format!("/copy\n/registry/secrets/n/s\n{encrypted}")
+    );
+    fixture.expect("find hunter", 0, "None of 4 keys has hunter in its name; --values");
+}
+
+#[test]
+fn an_object_that_waits_for_its_finalizer_moves_to_another_cluster() {
+    let object = |metadata| json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata}).to_string();
+    let leaving = object(json!({"finalizers": ["a"], "deletionTimestamp": "2026-01-01T00:00:00Z"}));
+    let old = Fixture::new("--initial-cluster-token old");
+    old.put("/shop/leaving", &leaving);
+    old.put("/shop/reused", &leaving);
+    old.ctl("snapshot save old.db");
+    old.ctl("del /shop/leaving");
+    old.expect("undo /shop/ --from old.db --apply", 3, "already deleting it");
+
+    let new = Fixture::new("");
+    let live = object(json!({"name": "reused"}));
+    new.put("/shop/reused", &live);
+    std::fs::copy(old.dir().join("old.db"), new.dir().join("old.db")).expect("a file");
+    new.expect(
+        "undo /shop/ --from old.db --allow-other-history --will-restart-clients --apply",
+        3,
+        "Wrote 1 key",
+    );
+    assert_eq!(new.ctl("get --prefix /shop/ --print-value-only"), format!("{leaving}\n{live}\n"));
+}
+
+#[test]
+fn a_revision_is_decimal_and_given_once_except_in_etcdctl() {
+    let fixture = Fixture::new("");
+    (2..=10).for_each(|revision| fixture.put("key", format!("at {revision}")));
+    fixture.expect("show key --rev 010", 0, "at 10");
+    assert_eq!(fixture.ctl("get key --rev 2 --rev 010 --print-value-only"), "at 8\n");
+    fixture.expect("undo --revision 9 --revision 10", 1, "\"--revision\" flag: it takes only one value");
+    fixture.expect("show key -w json -w simple", 0, "at 10");
 }
