@@ -44,7 +44,8 @@ pub static COMMAND: Command<()> = Command {
             "use",
             "",
             "use this source instead of the newest one; give its name from the table of sources",
-        ),
+        )
+        .overridable(),
         TO_TIME,
         TO_REVISION,
         CHAIN,
