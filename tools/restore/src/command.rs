@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME, UNENCRYPTED};
 use cobra::{
     exit::{self, Outcome, bad_args},
     flag::{Flag, Kind, Values},
@@ -44,11 +44,13 @@ pub static COMMAND: Command<()> = Command {
             "use",
             "",
             "use this source instead of the newest one; give its name from the table of sources",
-        ),
+        )
+        .overridable(),
         TO_TIME,
         TO_REVISION,
         CHAIN,
         IDENTITY,
+        UNENCRYPTED,
         INSTANCE,
         Flag::bool(
             "skip-hash-check",
