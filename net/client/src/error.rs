@@ -165,6 +165,25 @@ impl Error {
         self.is(EtcdError::RequestTooLarge) || self.to_string().contains("message larger than max")
     }
 
+    /// Returns the member's explanation if the limit of a prefix has refused a write.
+    #[must_use]
+    pub fn limit_reason(&self) -> Option<&str> {
+        let Error::Status { message, .. } = self else { return None };
+        message.strip_prefix("etcdserver: prefix limit reached: ")
+    }
+
+    /// True if the error proves that a write has not been applied. A full database does not: the write that raises the
+    /// alarm may be applied. Nor does a response that is too large.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        use Code::{FailedPrecondition, InvalidArgument, NotFound, PermissionDenied, Unauthenticated};
+        matches!(
+            self.code(),
+            Some(FailedPrecondition | InvalidArgument | NotFound | PermissionDenied | Unauthenticated)
+        ) || self.is(EtcdError::TooManyRequests)
+            || self.limit_reason().is_some()
+    }
+
     /// True if `text` quotes an error that says that a call has timed out, or has found no leader.
     #[must_use]
     pub fn is_stall_quoted_in(text: &str) -> bool {
@@ -256,6 +275,19 @@ mod tests {
             (Error::of(EtcdError::UserEmpty), false),
         ] {
             assert_eq!(error.is_denied(), is_denied, "{error}");
+        }
+    }
+
+    #[test]
+    fn only_some_errors_prove_that_nothing_was_written() {
+        for (code, message, is_refusal) in [
+            (Code::ResourceExhausted, "etcdserver: prefix limit reached: the prefix is full", true),
+            (Code::Unknown, "etcdserver: too many requests", true),
+            (Code::PermissionDenied, "etcdserver: permission denied", true),
+            (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", false),
+            (Code::Unavailable, "etcdserver: request timed out", false),
+        ] {
+            assert_eq!(Error::from_status(&Status::new(code, message)).is_refusal(), is_refusal, "{message}");
         }
     }
 
