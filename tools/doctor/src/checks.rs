@@ -19,6 +19,7 @@ mod speed;
 
 use crate::{report::Report, shell::Shell, survey::Survey};
 pub use data::require_hashes;
+pub(crate) use limits::nearly_full;
 pub use quorum::repair_step;
 pub use speed::backlog;
 

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use units::MemberId;
 
 use crate::survey::{Answer, CallError, Member, PortState, Silence, Survey};
-pub use observer::{Depth, Observer};
+pub use observer::{Beat, Depth, Observer};
 use probe::{Listing, Probe, Probes};
 use visit::{Visit, join_ports, spread, visit};
 

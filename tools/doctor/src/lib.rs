@@ -29,7 +29,7 @@ mod reference;
 
 pub use arguments::Arguments;
 pub use checks::{backlog, diagnose, repair_step};
-pub use collect::{Depth, LoginRefused, Observer, Options};
+pub use collect::{Beat, Depth, LoginRefused, Observer, Options};
 pub use command::{ACCEPT, COMMAND, accepted, run};
 pub use comparison::KeyComparison;
 pub use migrate::plan_migration;

@@ -40,6 +40,8 @@ pub struct Survey {
     pub own_certificates: Vec<(String, tls::TimeLeft)>,
     /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
+    /// The prefixes in the metrics whose limits the members would not report to this user, as Go string literals.
+    pub hidden_prefixes: Vec<String>,
     /// Set if the members' data differs.
     pub keys: Option<KeyComparison>,
     /// The roles in which two permissions start at one key. They are read only for a migration.

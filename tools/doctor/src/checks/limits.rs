@@ -42,9 +42,23 @@ fn uses(survey: &Survey) -> Vec<Use> {
     uses
 }
 
+/// Returns the prefixes that deserve a finding.
+pub fn nearly_full(survey: &Survey) -> impl Iterator<Item = Use> {
+    uses(survey).into_iter().filter(|row| row.reaches(NEARLY_FULL_PERCENT) || is_recent(row.refused_age_ms))
+}
+
 pub fn fullness(survey: &Survey, shell: &Shell, report: &mut Report) {
-    let needs_attention = |row: &&Use| row.reaches(NEARLY_FULL_PERCENT) || is_recent(row.refused_age_ms);
-    for row in uses(survey).iter().filter(needs_attention).take(PREFIXES_MAX) {
+    if !survey.hidden_prefixes.is_empty() {
+        report.skip(
+            "limits",
+            None,
+            "only the prefixes that this user may write are checked; the role root sees all",
+        );
+    }
+
+    for row in
+        nearly_full(survey).filter(|row| !survey.hidden_prefixes.contains(&row.prefix)).take(PREFIXES_MAX)
+    {
         let prefix = unquote(row.prefix.as_bytes()).unwrap_or_default();
         let percent = row.percent().unwrap_or(0);
         let mut message = format!(

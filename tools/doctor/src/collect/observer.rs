@@ -3,19 +3,23 @@
 //! The connections, the token and the members' addresses outlive a survey. So a later one costs the cluster little, and
 //! still finds the members when the given endpoints or the leader are gone.
 
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 
 use client::{CallOptions, Config, EtcdError, Login};
 use futures_util::future::{LocalBoxFuture, join_all};
+use messages::limits::Use;
 use proto::etcdserverpb::StatusResponse;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{
     LoginRefused, Options, add_notes, complete, differences, discover, handshake, log_in,
     probe::{Probe, Probes},
     proof, roles, with_known, witness,
 };
-use crate::survey::{Answer, CallError, Member, Survey};
+use crate::{
+    checks::nearly_full,
+    survey::{Answer, CallError, Member, Survey},
+};
 
 /// The least time between two logins, or two thorough surveys, that nobody has asked for. Both cost the members much.
 const COSTLY_PAUSE: Duration = Duration::from_secs(20);
@@ -27,6 +31,15 @@ pub enum Depth {
     /// One reading, which is compared with that of the survey before. The hashes and certificates are those of the last
     /// thorough survey. It becomes thorough by itself if a member has started or come back since that one.
     Quick,
+}
+
+/// The outcome of one call of [`Observer::pulse`].
+#[derive(Clone, Copy, Debug)]
+pub struct Beat {
+    /// True if the member is silent, or has another leader or other alarms than in the survey.
+    pub has_changed: bool,
+    /// `None` unless the member is the leader.
+    pub revision: Option<i64>,
 }
 
 pub struct Observer {
@@ -131,6 +144,7 @@ impl Observer {
                 survey.keys.clone_from(&self.thorough.keys);
                 self.continue_last(&mut survey, &answered).await;
             }
+            survey.hidden_prefixes = self.hidden_prefixes(&survey, &answered).await;
 
             survey.now = jiff::Timestamp::now().as_second();
             if is_thorough {
@@ -166,6 +180,21 @@ impl Observer {
         join_all(survey.members.iter_mut().filter(|member| member.is_quorate() == Some(true)).map(add)).await;
     }
 
+    /// The metrics name the fullest prefixes to anybody. A report names only those that a member confirms to this user.
+    async fn hidden_prefixes(&self, survey: &Survey, answered: &[(Probe, Instant)]) -> Vec<String> {
+        // A user who may read the settings is root, or needs no role.
+        if survey.members.iter().any(|member| member.settings.is_some()) {
+            return Vec::new();
+        }
+
+        let call = CallOptions::with_timeout(self.options.timeout / 3);
+        let unless_reported = async |row: Use| {
+            let answers = answered.iter().map(|(probe, _)| probe.reports_limits(&row.prefix, call));
+            (!join_all(answers).await.contains(&true)).then_some(row.prefix)
+        };
+        join_all(nearly_full(survey).map(unless_reported)).await.into_iter().flatten().collect()
+    }
+
     /// Adds the roles to the survey that was just taken.
     pub(crate) async fn add_roles(&self, survey: &mut Survey) {
         let has_passed = |probe: &&Probe| {
@@ -182,17 +211,31 @@ impl Observer {
         survey.roles_error = roles::gather(&voters, call, &mut survey.roles).await.err().map(CallError);
     }
 
-    /// True if a member that answered the last survey is silent now, or has another leader or other alarms. It costs each
-    /// member one `Status` call.
-    pub async fn has_changed(&self) -> bool {
-        let call = CallOptions::with_timeout(self.options.timeout / 3);
+    /// Sends a `Status` call after each `pause` to the members that answered the last survey, until it is dropped. No member
+    /// waits for another, and a further survey may run meanwhile.
+    pub fn pulse<'a>(&self, pause: Duration, on_beat: &'a dyn Fn(Beat)) -> LocalBoxFuture<'a, Infallible> {
+        let timeout = self.options.timeout / 3;
         let gist = |status: &StatusResponse| (status.leader, status.is_learner, status.errors.clone());
-        let differs = async |(probe, _): &(Probe, Instant)| {
-            let answer = self.last.answering().find(|(member, _)| probe.member == Some(member.id));
-            let Some(Ok(before)) = answer.map(|(_, answer)| &answer.last.status) else { return false };
-            probe.status(call).await.as_ref().ok().map(gist) != Some(gist(before))
+        let follow = |(probe, _): &(Probe, Instant)| {
+            let (_, answer) = self.last.answering().find(|(member, _)| probe.member == Some(member.id))?;
+            let before = gist(answer.last.status.as_ref().ok()?);
+            let probe = probe.clone();
+            Some(async move {
+                loop {
+                    sleep(pause).await;
+                    let status = probe.status(CallOptions::with_timeout(timeout)).await.ok();
+                    let has_changed = status.as_ref().is_none_or(|status| gist(status) != before);
+                    let header =
+                        status.and_then(|it| it.header.filter(|header| header.member_id == it.leader));
+                    on_beat(Beat { has_changed, revision: header.map(|header| header.revision) });
+                }
+            })
         };
-        join_all(self.answered.iter().map(differs)).await.contains(&true)
+        let members = join_all(self.answered.iter().filter_map(follow));
+        Box::pin(async {
+            let _: Vec<Infallible> = members.await;
+            std::future::pending().await
+        })
     }
 
     /// Keeps the old token if no member can give a new one.

@@ -20,6 +20,7 @@ use messages::{
     members::MemberNote,
     settings::Settings,
 };
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::{authpb::Permission, etcdserverpb as pb};
 use serde::{Deserialize, de::DeserializeOwned};
 
@@ -384,6 +385,13 @@ impl Probe {
     pub async fn clients(&self, call: CallOptions) -> Option<messages::top::Report> {
         let ask = || self.json::<messages::top::Report>(messages::top::PATH, call);
         self.insist(self.member, ask().await, |it| Some(it.member_id.0), ask).await.ok()
+    }
+
+    /// True if the member reports the limits under a prefix to this user. `literal` is a Go string literal.
+    pub async fn reports_limits(&self, literal: &str, call: CallOptions) -> bool {
+        let path =
+            format!("{}?prefix={}", messages::limits::PATH, utf8_percent_encode(literal, NON_ALPHANUMERIC));
+        self.page(&path, call).await.is_ok_and(|page| page.status == 200)
     }
 
     pub async fn notes(&self, call: CallOptions) -> Option<Vec<MemberNote>> {
