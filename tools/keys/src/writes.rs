@@ -26,7 +26,7 @@ pub struct Write {
     pub created: u64,
     pub changed: u64,
     pub deleted: u64,
-    /// The key, or the beginning that all keys share.
+    /// The key, or the beginning that all keys share, in whole characters.
     pub key: Raw,
 }
 
@@ -64,7 +64,8 @@ impl Write {
         self.changed += other.changed;
         self.deleted += other.deleted;
         let shared = self.key.0.iter().zip(&other.key.0).take_while(|(a, b)| a == b).count();
-        self.key.0.truncate(shared);
+        let text = self.key.0.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        self.key.0.truncate(if shared < text.len() { text.floor_char_boundary(shared) } else { shared });
     }
 }
 
@@ -179,4 +180,24 @@ pub(crate) async fn keys_written_after(
         }
     }
     Ok(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_common_prefix_ends_between_characters() {
+        let write =
+            |key: &[u8]| Write { revision: 2, created: 0, changed: 0, deleted: 1, key: Raw(key.to_vec()) };
+        let common = |one: &[u8], other: &[u8]| {
+            let mut sum = write(one);
+            sum.add(&write(other));
+            sum.key.0
+        };
+        assert_eq!(common("/ru/альфа".as_bytes(), "/ru/бета".as_bytes()), b"/ru/");
+        assert_eq!(common("/ru/да".as_bytes(), "/ru/до".as_bytes()), "/ru/д".as_bytes());
+        assert_eq!(common(b"/\xd0\xb0\xff", b"/\xd0\xb1\xff"), b"/");
+        assert_eq!(common(b"/\xff\xd0a", b"/\xff\xd0b"), b"/\xff\xd0");
+    }
 }
