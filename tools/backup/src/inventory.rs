@@ -1,6 +1,9 @@
 //! Lists what a store can restore: the spans of time, the gaps between them, and the chains.
 
+use std::cmp::Ordering;
+
 use jiff::Timestamp;
+use notation::si_size;
 
 use crate::{
     archive::Archive,
@@ -38,7 +41,84 @@ pub struct ChainSummary {
     pub is_last: bool,
 }
 
+/// A span of time that can be restored, or a gap.
+#[derive(Clone, Debug)]
+pub struct Period {
+    pub span: Span,
+    /// `restorable` or `GAP`.
+    pub state: &'static str,
+    /// Describes its revisions.
+    pub revisions: String,
+}
+
+impl Period {
+    fn new(span: Span, is_gap: bool) -> Period {
+        let Span { first_revision: first, last_revision: last, .. } = span;
+        let revisions = match first.cmp(&last) {
+            Ordering::Equal if is_gap => "its revisions can be restored".to_owned(),
+            Ordering::Greater => {
+                format!("fell from {first} to {last}, because of a restore or another cluster")
+            }
+            _ => format!("{first} to {last}"),
+        };
+        Period { span, state: if is_gap { "GAP" } else { "restorable" }, revisions }
+    }
+}
+
+impl ChainSummary {
+    /// The reason why no writer deletes the chain; `None` if it expires.
+    pub(crate) fn kept(&self) -> Option<&'static str> {
+        if self.is_last {
+            Some("last of its history")
+        } else {
+            (self.history > Some(1)).then_some("other history")
+        }
+    }
+
+    /// The name, the state, the revisions, the size, the last verification, the timeline, and why the chain is always
+    /// kept. `show` formats a time.
+    pub fn cells(&self, show: impl Fn(Timestamp) -> String) -> [String; 7] {
+        [
+            self.name.clone(),
+            self.state.into(),
+            self.span.map(|span| Period::new(span, false).revisions).unwrap_or_default(),
+            si_size(self.stored_bytes),
+            self.verified.map_or("never".into(), show),
+            self.history.map(|number| number.to_string()).unwrap_or_default(),
+            // The JSON's values say "history", and scripts may match them.
+            self.kept().unwrap_or_default().replace("history", "timeline"),
+        ]
+    }
+}
+
 impl Inventory {
+    /// The spans and the gaps, in the order of time.
+    #[must_use]
+    pub fn periods(&self) -> Vec<Period> {
+        let spans = self.spans.iter().map(|span| Period::new(*span, false));
+        let mut periods: Vec<_> = spans.chain(self.gaps.iter().map(|gap| Period::new(*gap, true))).collect();
+        periods.sort_by_key(|period| (period.span.from, period.span.until));
+        periods
+    }
+
+    /// Names a chain that the listing leaves out.
+    #[must_use]
+    pub fn omission(&self) -> Option<String> {
+        self.later_format
+            .as_ref()
+            .map(|later| format!("{later:?} has a newer format. Use a newer quorate to list it."))
+    }
+
+    /// The problems of the listed chains.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let several = "The backup location holds several timelines. Timeline 1 was written last, but another one may have \
+                       your data. To delete a timeline, use `quorate backup expire --history CHAIN`.";
+        let has_several = self.chains.iter().any(|chain| chain.history > Some(1));
+        let problems = self.chains.iter().filter_map(|chain| chain.problem.clone());
+        problems.chain(has_several.then(|| several.to_owned())).collect()
+    }
+
     pub(crate) fn of(archive: &Archive, chains: &[Chain]) -> Result<Inventory, Error> {
         let branches: Vec<Vec<LogBranch>> = chains.iter().map(Chain::branches).collect();
         let spans = catalog::spans(branches.iter().flatten());

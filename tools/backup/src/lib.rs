@@ -44,7 +44,7 @@ pub use candidate::age;
 pub use catalog::{Span, Target};
 pub use commands::{COMMAND, DAMAGED, explain_damage, run};
 pub use error::Error;
-pub use inventory::{ChainSummary, Inventory};
+pub use inventory::{ChainSummary, Inventory, Period};
 pub use location::StoreAccess;
 pub use prospect::{LatestState, Prospect};
 pub use replay::Replayed;

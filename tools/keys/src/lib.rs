@@ -32,7 +32,7 @@ pub use difference::Line;
 pub use error::Error;
 pub use find::{Found, Search, find};
 pub use history::{Change, ChangeKind, Extent, History, history, versions};
-pub use list::{Entry, ListOptions, Listing, folder_of, list};
+pub use list::{Entry, ListOptions, Listing, folder_of, list, near_end};
 pub use pages::{Pages, count_keys};
 pub use progress::OnProgress;
 pub use show::{Stored, Version, mod_revision, show, stored};

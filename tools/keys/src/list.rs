@@ -10,11 +10,14 @@ use crate::{
     error::Error,
     pages::{PAGE_KEYS_FIRST, PAGE_KEYS_MAX, Pages, count},
     progress::{OnProgress, report},
+    window::between,
 };
 
 const SEPARATOR: u8 = b'/';
 /// Pages grow while they have fewer keys than this for each entry. Larger folders are faster to skip than to read.
 const KEYS_PER_ENTRY_MAX: usize = 64;
+/// The most bytes of a name that [`near_end`] searches. Each takes eight requests.
+const SEARCHED_BYTES_MAX: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub struct ListOptions {
@@ -66,7 +69,7 @@ pub async fn list(
         pages.skip(&folder.map_or_else(|| KeyRange::one(after.to_vec()), KeyRange::prefix));
     }
     if let Some(from) = &options.from {
-        pages.skip(&crate::window::between(Vec::new(), Some(from.clone())));
+        pages.skip(&between(Vec::new(), Some(from.clone())));
     }
 
     let limit = options.limit.unwrap_or(usize::MAX);
@@ -113,6 +116,31 @@ pub async fn list(
     }
 
     Ok(Listing { prefix: Raw(prefix), revision, entries, remaining_keys: total.saturating_sub(listed) })
+}
+
+/// Returns a value of [`ListOptions::from`] that selects the last folder of a level, or its last keys, at most `keys_max`.
+///
+/// It bisects the name of the last key with counts, because a member reads a whole range to sort it backwards.
+///
+/// # Errors
+/// A call fails.
+pub async fn near_end(cluster: &Cluster, level: &Listing, keys_max: u64) -> Result<Vec<u8>, Error> {
+    let prefix = &level.prefix.0;
+    let end = KeyRange::prefix(prefix).end_key();
+    let mut from = prefix.clone();
+    while from.len() < prefix.len() + SEARCHED_BYTES_MAX && folder_of(&from, prefix).is_none() {
+        let mut byte = 0;
+        for bit in (0..u8::BITS).rev() {
+            let start = [&from[..], &[byte | 1 << bit]].concat();
+            match count(cluster, &between(start.clone(), end.clone()), level.revision).await?.keys {
+                0 => {}
+                keys if keys <= keys_max => return Ok(start),
+                _ => byte |= 1 << bit,
+            }
+        }
+        from.push(byte);
+    }
+    Ok(from)
 }
 
 /// Adds a slash to `prefix` if that hides no key that the user may list. Also fixes the revision.

@@ -7,9 +7,8 @@ mod file;
 mod member;
 
 use proto::keys::KeyRange;
-use std::path::PathBuf;
+use std::path::Path;
 
-use follow::Scratch;
 use messages::usage::Sums;
 use mvcc::{Largest, Tally};
 use serde::Serialize;
@@ -77,6 +76,16 @@ pub struct Size {
 }
 
 impl Usage {
+    /// Says what the figures leave out.
+    #[must_use]
+    pub fn warnings(&self, wants_history: bool) -> Vec<&'static str> {
+        let inexact = "There are too many groups to track, so a row may show less than its real size. The total is exact.";
+        let unknown = "The history is not shown. Reading it needs the role root, and is not possible through a proxy \
+                       with a namespace.";
+        let lacks_history = wants_history && self.source == Source::Listing;
+        (!self.exact).then_some(inexact).into_iter().chain(lacks_history.then_some(unknown)).collect()
+    }
+
     /// The words that follow the name of a folder whose subfolders are groups of their own.
     #[must_use]
     pub fn remark(&self, group: &Group) -> &'static str {
@@ -100,6 +109,12 @@ impl Usage {
 }
 
 impl Question<'_> {
+    /// The default of [`Question::depth`]. At the top, one level would show all of Kubernetes as one group.
+    #[must_use]
+    pub fn usual_depth(prefix: &[u8]) -> usize {
+        if matches!(prefix, b"" | b"/") { 2 } else { 1 }
+    }
+
     fn tally(self) -> Tally {
         Tally::new(self.prefix, self.depth, Tally::USUAL_BYTES)
     }
@@ -129,43 +144,22 @@ impl Question<'_> {
     }
 }
 
-/// The place for a snapshot of Go etcd. Further questions read the same snapshot.
-#[derive(Debug)]
-pub struct Download {
-    work_dir: PathBuf,
-    copy: Option<Scratch>,
-}
-
-impl Download {
-    #[must_use]
-    pub fn new(work_dir: PathBuf) -> Download {
-        Download { work_dir, copy: None }
-    }
-
-    async fn path(&mut self, cluster: &Cluster, on_progress: OnProgress<'_>) -> Result<PathBuf, Error> {
-        let copy = match self.copy.take() {
-            Some(copy) => copy,
-            None => file::download(cluster, &self.work_dir, on_progress).await?,
-        };
-        Ok(self.copy.insert(copy).path())
-    }
-}
-
-/// Asks a cluster. A snapshot goes to `download`, and is read in one go, which blocks. The progress is in bytes. Returns
+/// Asks a cluster. A snapshot goes to `work_dir`, and is read in one go, which blocks. The progress is in bytes. Returns
 /// `None` if the user is not root, or sees other keys through a proxy; [`of_listing`] then still works.
 pub async fn of_cluster(
     cluster: &Cluster,
     question: Question<'_>,
-    download: &mut Download,
+    work_dir: &Path,
     on_progress: OnProgress<'_>,
 ) -> Result<Option<Usage>, Error> {
     match member::ask(cluster, question, on_progress).await? {
         Answer::Usage(usage) => Ok(Some(usage)),
         Answer::Refused => Ok(None),
-        Answer::Unknown => match download.path(cluster, on_progress).await {
+        Answer::Unknown => match file::download(cluster, work_dir, on_progress).await {
             Err(error) if error.is_denied() => Ok(None),
-            path => {
-                let usage = of_snapshot(&path?, question, on_progress)?;
+            copy => {
+                let copy = copy?;
+                let usage = of_snapshot(&copy.path(), question, on_progress)?;
                 // A proxy passes on a snapshot of all keys, and not of its namespace.
                 match count(cluster, &KeyRange::prefix(question.prefix), usage.revision).await {
                     Ok(seen) if seen.keys != usage.total.keys => Ok(None),
@@ -178,6 +172,21 @@ pub async fn of_cluster(
 
 /// Reads all keys of the prefix. The progress is in keys.
 pub async fn of_listing(
+    cluster: &Cluster,
+    question: Question<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Usage, Error> {
+    match sum_pages(cluster, question, on_progress).await {
+        // The user's permission may cover only the folder of that name.
+        Err(error) if error.is_denied() && !question.prefix.ends_with(b"/") => {
+            let prefix = &[question.prefix, b"/"].concat();
+            sum_pages(cluster, Question { prefix, ..question }, on_progress).await
+        }
+        listed => listed,
+    }
+}
+
+async fn sum_pages(
     cluster: &Cluster,
     question: Question<'_>,
     on_progress: OnProgress<'_>,

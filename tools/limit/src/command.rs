@@ -8,11 +8,10 @@ use cobra::{
     spec::{Command, Positional},
 };
 use messages::limits::{Pattern, Size};
-use notation::si_size;
 use session::Session;
 use terminal::{
     Align::{Left, Right},
-    Columns, Palette, counted, grouped, json, name,
+    Columns, Palette, json, name,
 };
 
 use crate::{
@@ -147,23 +146,10 @@ fn print_list(listing: &Listing, wants_json: bool) -> Outcome {
             ("PREFIX", Left),
             ("RULE", Left),
         ];
-        let table = Columns { headings, rows: listing.limits.iter().map(row).collect() };
+        let table = Columns { headings, rows: listing.limits.iter().map(Limit::cells).collect() };
         write_out(table.draw(Palette::of_stdout()).as_bytes())?;
     }
-    if listing.omitted > 0 {
-        write_line(&format!("… and {} with less use", counted(listing.omitted as u64, "folder")))?;
-    }
+    listing.rest().iter().try_for_each(|rest| write_line(rest))?;
     print_warnings(&listing.warnings);
     Ok(())
-}
-
-fn row(limit: &Limit) -> [String; 6] {
-    [
-        limit.percent.map_or("-".into(), |percent| format!("{} %", grouped(percent))),
-        limit.used_bytes.map_or("-".into(), si_size),
-        Size(limit.limit_bytes).to_string(),
-        grouped(limit.refusals),
-        name(&limit.prefix),
-        name(&limit.rule) + if limit.is_separate { " (separate)" } else { "" },
-    ]
 }

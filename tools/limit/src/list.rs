@@ -3,10 +3,11 @@
 use std::{collections::HashMap, time::Duration};
 
 use client::{Client, Config};
-use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Report, Use, is_recent};
+use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Report, Size, Use, is_recent};
+use notation::si_size;
 use serde::Serialize;
 use session::reports::{Reports, Unseen};
-use terminal::{Raw, line, name};
+use terminal::{Raw, counted, grouped, line, name};
 
 use crate::{ROUTE, best, raw};
 
@@ -58,6 +59,19 @@ impl Limit {
         }
     }
 
+    /// The percentage, the use, the limit, the refused writes, the prefix and its rule, escaped for a terminal.
+    #[must_use]
+    pub fn cells(&self) -> [String; 6] {
+        [
+            self.percent.map_or("-".into(), |percent| format!("{} %", grouped(percent))),
+            self.used_bytes.map_or("-".into(), si_size),
+            Size(self.limit_bytes).to_string(),
+            grouped(self.refusals),
+            name(&self.prefix),
+            name(&self.rule) + if self.is_separate { " (separate)" } else { "" },
+        ]
+    }
+
     #[must_use]
     pub fn refuses_new_keys(&self) -> bool {
         self.percent >= Some(NEW_KEYS_PERCENT)
@@ -75,6 +89,12 @@ pub async fn list(client: &Client, config: &Config, timeout: Duration) -> Listin
 }
 
 impl Listing {
+    /// The line that stands for the omitted prefixes.
+    #[must_use]
+    pub fn rest(&self) -> Option<String> {
+        (self.omitted > 0).then(|| format!("… and {} with less use", counted(self.omitted as u64, "folder")))
+    }
+
     fn of(Reports { answers, unseen }: Reports<Report>) -> Listing {
         let Some(report) = best(&answers) else { return Listing { unseen, ..Listing::default() } };
 

@@ -1,20 +1,17 @@
 //! `backup list`: the spans of time that can be restored, the gaps between them, and the chains.
 
-use std::cmp::Ordering;
-
 use cobra::{
     complain,
     exit::{Outcome, write_line, write_out},
     format::Format,
     table::Table,
 };
-use notation::si_size;
 use serde::Serialize;
 
 use super::options::StoreOptions;
 use crate::{
     catalog::Span,
-    inventory::{ChainSummary, Inventory},
+    inventory::{self, ChainSummary},
     moment::show,
 };
 
@@ -55,60 +52,39 @@ pub fn run(store: &StoreOptions<'_>, format: Format) -> Outcome {
         return Err(format.unsupported());
     }
 
-    let Inventory { spans, gaps, chains, later_format, .. } = store.open()?.inventory()?;
-    if let Some(later) = later_format {
-        complain!("{later:?} has a newer format. Use a newer quorate to list it.");
+    let inventory = store.open()?.inventory()?;
+    if let Some(omission) = inventory.omission() {
+        complain!("{omission}");
     }
 
-    let rows: Vec<ChainRow> = chains.iter().map(row).collect();
     if format == Format::Json {
-        let spans = spans.iter().map(period).collect();
-        let gaps = gaps.iter().map(period).collect();
+        let spans = inventory.spans.iter().map(period).collect();
+        let gaps = inventory.gaps.iter().map(period).collect();
+        let chains = inventory.chains.iter().map(row).collect();
         return write_line(
-            &serde_json::to_string(&Listing { spans, gaps, chains: rows })
-                .expect("it has only text and numbers"),
+            &serde_json::to_string(&Listing { spans, gaps, chains }).expect("it has only text and numbers"),
         );
     }
 
-    if chains.is_empty() {
+    if inventory.chains.is_empty() {
         return write_line(
             "The backup location holds no backup. --from must be the same URL as the backup agent's --to.",
         );
     }
 
-    let mut times: Vec<_> =
-        spans.iter().map(|span| ("restorable", span)).chain(gaps.iter().map(|gap| ("GAP", gap))).collect();
-    times.sort_by_key(|(_, span)| (span.from, span.until));
-    let time_row = |(state, span): (&str, &Span)| {
-        let revisions = match span.first_revision.cmp(&span.last_revision) {
-            Ordering::Equal if state == "GAP" => "its revisions can be restored".to_owned(),
-            Ordering::Greater => {
-                format!(
-                    "fell from {} to {}, because of a restore or another cluster",
-                    span.first_revision, span.last_revision
-                )
-            }
-            _ => format!("{} to {}", span.first_revision, span.last_revision),
-        };
+    let time_row = |inventory::Period { span, state, revisions }| {
         vec![state.to_owned(), show(span.from), show(span.until), revisions]
     };
     let times = Table {
         headings: vec!["time", "from", "until", "revisions"],
-        rows: times.into_iter().map(time_row).collect(),
+        rows: inventory.periods().into_iter().map(time_row).collect(),
     };
-
-    let mut problems: Vec<String> =
-        rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
-    if rows.iter().any(|row| row.history > Some(1)) {
-        problems.push("The backup location holds several timelines. Timeline 1 was written last, but another one may have your data. To delete a \
-                       timeline, use `quorate backup expire --history CHAIN`.\n".into());
-    }
-
     let chains = Table {
         headings: vec!["chain", "state", "revisions", "stored", "verified", "timeline", "always kept"],
-        rows: rows.iter().map(cells).collect(),
+        rows: inventory.chains.iter().map(|chain| chain.cells(show).into()).collect(),
     };
-    write_out((times.draw() + &chains.draw() + &problems.concat()).as_bytes())
+    let warnings: String = inventory.warnings().into_iter().map(|warning| warning + "\n").collect();
+    write_out((times.draw() + &chains.draw() + &warnings).as_bytes())
 }
 
 fn period(span: &Span) -> Period {
@@ -117,28 +93,10 @@ fn period(span: &Span) -> Period {
 }
 
 fn row(chain: &ChainSummary) -> ChainRow {
-    let ChainSummary { name, state, stored_bytes, problem, history, is_last, .. } = chain.clone();
-    let kept =
-        if is_last { Some("last of its history") } else { (history > Some(1)).then_some("other history") };
+    let ChainSummary { name, state, stored_bytes, problem, history, .. } = chain.clone();
     let period = chain.span.as_ref().map(period);
     let verified = chain.verified.map(show);
-    ChainRow { name, state, period, stored_bytes, verified, problem, history, kept }
-}
-
-fn cells(row: &ChainRow) -> Vec<String> {
-    let revisions =
-        row.period.as_ref().map(|period| format!("{} to {}", period.first_revision, period.last_revision));
-    let verified = row.verified.clone().unwrap_or_else(|| "never".into());
-    vec![
-        row.name.clone(),
-        row.state.into(),
-        revisions.unwrap_or_default(),
-        si_size(row.stored_bytes),
-        verified,
-        row.history.map(|number| number.to_string()).unwrap_or_default(),
-        // The JSON's values say "history", and scripts may match them.
-        row.kept.unwrap_or_default().replace("history", "timeline"),
-    ]
+    ChainRow { name, state, period, stored_bytes, verified, problem, history, kept: chain.kept() }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
 use super::setup::{connect, of_prefix, progress};
 use crate::{
     error::Error,
-    usage::{self, Download, GROUPS_MAX, Question, Size, Source, Usage},
+    usage::{self, GROUPS_MAX, Question, Size, Usage},
 };
 
 const SNAPSHOT: Flag = Flag::string("snapshot", "", "read this snapshot file instead of a cluster");
@@ -92,9 +92,11 @@ fn question<'a>(args: &'a [Arg], flags: &Flags) -> Result<Question<'a>, Failure>
     }
 
     let prefix = args.first().map_or(&[][..], Vec::as_slice);
-    let usual_depth = if matches!(prefix, b"" | b"/") { 2 } else { 1 };
-    let depth = if flags.changed(DEPTH.name) { flags.int(DEPTH.name) } else { usual_depth };
-    match (usize::try_from(depth), usize::try_from(flags.int("limit"))) {
+    let depth = match flags.changed(DEPTH.name) {
+        true => usize::try_from(flags.int(DEPTH.name)),
+        false => Ok(Question::usual_depth(prefix)),
+    };
+    match (depth, usize::try_from(flags.int("limit"))) {
         (Ok(depth @ 1..), Ok(limit @ 1..=GROUPS_MAX)) => Ok(Question { prefix, depth, limit }),
         (Ok(1..), _) => Err(bad_args(format!("--limit must be from 1 to {GROUPS_MAX}"))),
         _ => Err(bad_args("--depth must be at least 1")),
@@ -119,8 +121,7 @@ async fn ask(
 
     let cluster = connect(session, flags).await?;
     if input == Input::Cluster {
-        match usage::of_cluster(&cluster, question, &mut Download::new(work_dir(flags)?), &mut on_bytes).await
-        {
+        match usage::of_cluster(&cluster, question, &work_dir(flags)?, &mut on_bytes).await {
             Ok(None) => {}
             Ok(Some(usage)) => return Ok(usage),
             Err(error @ Error::Scratch(_)) => {
@@ -130,16 +131,7 @@ async fn ask(
         }
     }
 
-    let list = async |prefix| {
-        usage::of_listing(&cluster, Question { prefix, ..question }, &mut progress("listing", || false)).await
-    };
-    let folder = [question.prefix, b"/"].concat();
-    let listed = match list(question.prefix).await {
-        // The user's permission may cover only the folder of that name.
-        Err(error) if error.is_denied() && !question.prefix.ends_with(b"/") => list(&folder).await,
-        listed => listed,
-    };
-    listed.map_err(of_prefix)
+    usage::of_listing(&cluster, question, &mut progress("listing", || false)).await.map_err(of_prefix)
 }
 
 fn print(usage: &Usage, input: Input<'_>) -> Outcome {
@@ -162,16 +154,8 @@ fn print(usage: &Usage, input: Input<'_>) -> Outcome {
             .as_bytes(),
     )?;
 
-    if !usage.exact {
-        complain!(
-            "There are too many groups to track, so a row may show less than its real size. The total is exact."
-        );
-    }
-    if usage.source == Source::Listing && input != Input::LiveKeys {
-        complain!(
-            "The history is not shown. Reading it needs the role root, and is not possible through a proxy \
-             with a namespace."
-        );
+    for warning in usage.warnings(input != Input::LiveKeys) {
+        complain!("{warning}");
     }
     Ok(())
 }
