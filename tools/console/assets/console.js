@@ -20,6 +20,8 @@ let shown = location.search;
 let loaded = "";
 /** True while the page has text that is not written yet, so that leaving it needs a confirmation. */
 let hasText = false;
+/** True once the page has sent its write. */
+let isSent = false;
 
 /** @param {number} ms */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -205,6 +207,8 @@ async function move(url, record) {
   if (!main || !fresh) return;
   document.title = page.title;
   morph(main, fresh);
+  // A step through the history also replaces what is typed into the focused field.
+  if (!record) main.querySelector("form")?.reset();
   const tree = byId("tree");
   if (tree) reveal(tree, true);
   startRegions();
@@ -248,7 +252,7 @@ const typedFields = () => Array.from(document.querySelectorAll("form.editor :is(
  * @param {string | null} [address]
  */
 function keep(address) {
-  const state = loaded ? { markup: loaded, title: document.title, values: typedFields().map((field) => field.value) } : null;
+  const state = loaded ? { markup: loaded, title: document.title, isSent, values: typedFields().map((field) => field.value) } : null;
   history.replaceState(state, "", address);
 }
 
@@ -261,23 +265,18 @@ function arrive() {
     document.title = kept.title;
     main.replaceChildren(parse(kept.markup));
     typedFields().forEach((field, at) => (field.value = kept.values[at]));
+    // The outcome of the write is unknown here. So its review keeps the text, but neither its promise nor its button.
+    if (kept.isSent) main.querySelectorAll("[data-unsent]").forEach((element) => element.remove());
   }
+  // A new key continues the name of its folder, within the quotes if it has any.
+  const key = document.querySelector("input.key");
+  if (key instanceof HTMLInputElement) key.selectionStart = key.selectionEnd = key.value.length - Number(/^".*"$/.test(key.value));
   const isSecret = document.querySelector("[data-secret]") !== null;
   if (main && !isSecret && (address || main.querySelector("form.editor"))) loaded = main.innerHTML;
-  hasText = Boolean(address || kept) && document.querySelector("[type=hidden][name=value], textarea") !== null;
+  hasText = Boolean(address || (kept && !kept.isSent)) && document.querySelector("[type=hidden][name=value], textarea") !== null;
   if (address) keep(address);
   shown = location.search;
   startRegions();
-}
-
-/**
- * True if the choices above an undo's plan are no longer those of the plan.
- * @param {HTMLFormElement} choices
- * @param {HTMLFormElement} plan
- */
-function differ(choices, plan) {
-  const [chosen, planned] = [new FormData(choices), new FormData(plan)];
-  return [...choices.querySelectorAll("input")].some(({ name }) => (chosen.get(name) ?? "") !== (planned.get(name) ?? ""));
 }
 
 function switchTheme() {
@@ -320,33 +319,31 @@ document.addEventListener("click", (event) => {
   } else if ("pause" in control.dataset) {
     control.ariaPressed = String(control.ariaPressed !== "true");
   } else if ("reload" in control.dataset) {
-    const root = document.querySelector("#tree > .region");
-    root?.replaceChildren();
-    if (root) void fill(root, root.getAttribute("data-load") ?? "");
+    for (const root of document.querySelectorAll("#tree > .region")) {
+      root.replaceChildren();
+      void fill(root, root.getAttribute("data-load") ?? "");
+    }
   }
 });
 
 document.addEventListener("submit", (event) => {
   const form = event.target;
   if (!(form instanceof HTMLFormElement)) return;
-  const choices = byId("choices");
-  if (form.id === "plan" && choices instanceof HTMLFormElement && differ(choices, form)) {
-    event.preventDefault();
-    choices.requestSubmit();
-  } else if (form.method === "get") {
+  if (form.role === "search") {
     event.preventDefault();
     clearTimeout(typing);
     // The same address may have another answer by now.
-    for (const region of document.querySelectorAll("main .card:not(#tree) > [data-load]")) region.setAttribute("data-load", "stale");
+    for (const region of document.querySelectorAll("main .card > [data-load]")) region.setAttribute("data-load", "stale");
     void move(addressOf(form), "pushState");
+  } else if (form.method === "get") {
+    // The browser loads the page anew.
   } else if (form.ariaBusy === "true") {
     // A second write would be refused as a conflict with the first.
     event.preventDefault();
   } else {
     form.ariaBusy = "true";
-    // The answer has the text. A review is over once its write is sent.
     clearTimeout(typing);
-    if ((event.submitter?.getAttribute("formaction") ?? form.getAttribute("action")) === "write") loaded = "";
+    isSent = event.submitter?.hasAttribute("data-unsent") ?? false;
     keep();
     hasText = false;
   }
@@ -361,6 +358,8 @@ addEventListener("hashchange", () => hasText && keep());
 addEventListener("beforeunload", (event) => hasText && event.preventDefault());
 
 document.addEventListener("input", ({ target }) => {
+  // A plan belongs to the choices with which its page was loaded, and only a new page brings another.
+  if (target instanceof Element && target.closest("#choices")) byId("plan")?.remove();
   if (target instanceof Element && target.closest("form.editor")) {
     hasText = true;
     clearTimeout(typing);

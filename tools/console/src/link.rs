@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use notation::{is_print, quote, unquote};
+use notation::{quote, unquote};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// A longer key, in bytes, gets no link. As an escaped literal it takes up to six times as much, and a URL may have 64 kB.
@@ -15,7 +15,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'
 
 pub fn key_text(key: &[u8]) -> String {
     match str::from_utf8(key) {
-        Ok(text) if !text.starts_with('"') && text.chars().all(is_print) => text.into(),
+        Ok(text) if !text.starts_with('"') && terminal::line(text) == text => text.into(),
         _ => quote(key),
     }
 }
@@ -132,6 +132,13 @@ mod tests {
             assert!(link.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'<>#".contains(&byte)), "{link}");
             assert_eq!(Params::parse(&link.as_bytes()["keys?".len()..]).key("key"), key);
         }
+    }
+
+    #[test]
+    fn a_key_that_is_shown_as_text_is_typed_as_text() {
+        let persian = "/می\u{200c}روم/";
+        assert_eq!(key_text(persian.as_bytes()), persian);
+        assert_eq!(key_text("/ad\u{200c}min/".as_bytes()), r#""/ad\u200cmin/""#);
     }
 
     #[test]

@@ -63,13 +63,13 @@ impl Console {
 
         let shared = console.clone();
         spawn_local(async move {
-            let Console { settings, monitor, meter, .. } = &*shared;
+            let Console { settings, monitor, .. } = &*shared;
             let store = async {
                 if let Some(store) = &settings.store {
                     store.run().await;
                 }
             };
-            tokio::join!(monitor.run(settings), meter.run(), store)
+            tokio::join!(monitor.run(settings), store)
         });
 
         console

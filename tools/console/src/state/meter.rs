@@ -1,9 +1,11 @@
-//! Measures the usage of one prefix at a time, on another thread, and remembers the results for a while.
+//! Measures the usage of one prefix at a time, on another thread.
+//!
+//! A measurement belongs to the page that has started it. No other page gets its result, so none shows old figures.
 
 use std::{
     cell::{Cell, RefCell},
     ops::ControlFlow,
-    path::PathBuf,
+    path::{Path, PathBuf},
     rc::Rc,
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
@@ -15,34 +17,26 @@ use std::{
 use jiff::Timestamp;
 use keys::{
     Cluster, Error,
-    usage::{self, Download, Question, Usage},
+    usage::{self, Question, Usage},
 };
-use tokio::{
-    runtime::Handle,
-    task::spawn_blocking,
-    time::{Instant, sleep},
-};
+use tokio::{runtime::Handle, task::spawn_blocking, time::Instant};
 
-/// The results, and a snapshot of Go etcd, are dropped this long after the first measurement has begun.
-const KEEP: Duration = Duration::from_secs(120);
-/// A measurement gives way to another if no page has asked for it for this long.
+/// A measurement gives way to another if its page has not asked for it for this long.
 const ABANDONED: Duration = Duration::from_secs(1);
-const RESULTS_MAX: usize = 32;
 /// The most tiles in a treemap.
 const GROUPS_MAX: usize = 60;
 
 pub struct Meter {
-    work_dir: PathBuf,
-    /// The start of the first measurement. No result is older, not even one from Go etcd's snapshot.
-    begun: Cell<Option<Instant>>,
-    /// The last may be unfinished.
-    measurements: RefCell<Vec<Rc<Measurement>>>,
-    /// Its lock also keeps a second measurement waiting until the first has freed its memory.
-    download: RefCell<Arc<Mutex<Download>>>,
+    /// Its lock keeps a measurement waiting until the one before has freed its memory and its snapshot.
+    work_dir: Arc<Mutex<PathBuf>>,
+    last_id: Cell<i64>,
+    current: RefCell<Option<Rc<Measurement>>>,
 }
 
 pub struct Measurement {
-    prefix: Vec<u8>,
+    pub id: i64,
+    /// The figures are no older than this.
+    pub begun: Timestamp,
     asked: Cell<Instant>,
     pub work: Arc<Work>,
 }
@@ -52,7 +46,7 @@ pub struct Work {
     done: AtomicU64,
     total: AtomicU64,
     is_stopped: AtomicBool,
-    pub result: OnceLock<Result<(Usage, Timestamp), Error>>,
+    pub result: OnceLock<Result<Usage, Error>>,
 }
 
 impl Work {
@@ -70,84 +64,55 @@ impl Drop for Measurement {
 
 impl Meter {
     pub fn new(work_dir: PathBuf) -> Meter {
-        let download = RefCell::new(Arc::new(Mutex::new(Download::new(work_dir.clone()))));
-        Meter { work_dir, begun: Cell::default(), measurements: RefCell::default(), download }
+        Meter { work_dir: Arc::new(Mutex::new(work_dir)), last_id: Cell::new(0), current: RefCell::default() }
     }
 
-    /// Drops old results, unless a page is waiting for one.
-    pub async fn run(&self) {
-        loop {
-            sleep(KEEP / 24).await;
-            let is_old = self.begun.get().is_some_and(|time| time.elapsed() > KEEP);
-            if is_old && self.measurements.borrow().iter().all(|it| it.asked.get().elapsed() > ABANDONED) {
-                self.forget();
+    /// Returns the measurement `id`, or else starts one of `prefix`. Returns `None` while another page's is running.
+    pub fn measure(&self, cluster: Cluster, prefix: &[u8], id: Option<i64>) -> Option<Rc<Measurement>> {
+        match &*self.current.borrow() {
+            Some(own) if Some(own.id) == id => {
+                own.asked.set(Instant::now());
+                return Some(own.clone());
             }
-        }
-    }
-
-    pub fn forget(&self) {
-        self.begun.set(None);
-        self.measurements.borrow_mut().clear();
-        let old = self.download.replace(Arc::new(Mutex::new(Download::new(self.work_dir.clone()))));
-        // A snapshot is freed in steps, each with a sync.
-        spawn_blocking(move || drop(old));
-    }
-
-    /// The next request for such a prefix then measures again.
-    pub fn drop_failures(&self) {
-        self.measurements.borrow_mut().retain(|it| !it.work.result.get().is_some_and(Result::is_err));
-    }
-
-    /// Returns the measurement of `prefix`, which may only have begun. Returns `None` while another page's is running.
-    pub fn measure(&self, cluster: Cluster, prefix: &[u8]) -> Option<Rc<Measurement>> {
-        let mut all = self.measurements.borrow_mut();
-        if let Some(known) = all.iter().find(|it| it.prefix == prefix) {
-            known.asked.set(Instant::now());
-            return Some(known.clone());
+            Some(other) if other.asked.get().elapsed() < ABANDONED => return None,
+            _ => {}
         }
 
-        // Dropping an unfinished measurement stops its work.
-        all.retain(|it| it.work.result.get().is_some() || it.asked.get().elapsed() < ABANDONED);
-        if all.iter().any(|it| it.work.result.get().is_none()) {
-            return None;
-        } else if all.len() == RESULTS_MAX {
-            all.remove(0);
-        }
-
-        self.begun.set(self.begun.get().or(Some(Instant::now())));
+        self.last_id.update(|id| id + 1);
         let work = Arc::<Work>::default();
-        let download = self.download.borrow().clone();
-        let prefix = prefix.to_vec();
-        all.push(Rc::new(Measurement {
-            prefix: prefix.clone(),
+        let measurement = Rc::new(Measurement {
+            id: self.last_id.get(),
+            begun: Timestamp::now(),
             asked: Instant::now().into(),
             work: work.clone(),
-        }));
-
-        spawn_blocking(move || {
-            let mut download = download.lock().unwrap_or_else(PoisonError::into_inner);
-            let usage = Handle::current().block_on(tally(&cluster, &prefix, &mut download, &work));
-            work.result.get_or_init(|| usage.map(|usage| (usage, Timestamp::now())));
         });
+        // Dropping an unfinished measurement stops its work.
+        self.current.replace(Some(measurement.clone()));
 
-        all.last().cloned()
+        let work_dir = self.work_dir.clone();
+        let prefix = prefix.to_vec();
+        spawn_blocking(move || {
+            let work_dir = work_dir.lock().unwrap_or_else(PoisonError::into_inner);
+            let usage = Handle::current().block_on(tally(&cluster, &prefix, &work_dir, &work));
+            work.result.get_or_init(|| usage);
+        });
+        Some(measurement)
+    }
+
+    /// Lets the next measurement start, once a page has got the result of this one.
+    pub fn finish(&self, id: i64) {
+        self.current.borrow_mut().take_if(|current| current.id == id);
     }
 }
 
-async fn tally(
-    cluster: &Cluster,
-    prefix: &[u8],
-    download: &mut Download,
-    work: &Work,
-) -> Result<Usage, Error> {
-    // At the top, one level would show all of Kubernetes as one tile.
-    let question = Question { prefix, depth: if prefix.is_empty() { 2 } else { 1 }, limit: GROUPS_MAX };
+async fn tally(cluster: &Cluster, prefix: &[u8], work_dir: &Path, work: &Work) -> Result<Usage, Error> {
+    let question = Question { prefix, depth: Question::usual_depth(prefix), limit: GROUPS_MAX };
     let mut on_progress = |done, total| {
         work.done.store(done, Relaxed);
         work.total.store(total, Relaxed);
         if work.is_stopped.load(Relaxed) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    match usage::of_cluster(cluster, question, download, &mut on_progress).await? {
+    match usage::of_cluster(cluster, question, work_dir, &mut on_progress).await? {
         Some(usage) => Ok(usage),
         None => usage::of_listing(cluster, question, &mut on_progress).await,
     }

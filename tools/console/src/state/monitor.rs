@@ -1,6 +1,7 @@
 //! Surveys the cluster in the background, for all pages together.
 //!
-//! A survey costs each member a `/metrics` page, so it is rare. In between, a `Status` call notices a death or an election.
+//! A survey costs each member a `/metrics` page, so it is rare. A `Status` call to each member, every second, follows
+//! the revision and notices a death or an election. Those calls go on during a survey, which waits for a member that hangs.
 //!
 //! Browsers poll the console, so more tabs need neither more surveys nor long-lived connections. A tab polls the cluster
 //! only for an open key, its lease, the table of callers, an empty tree of keys, or a part that has failed.
@@ -8,12 +9,13 @@
 use std::{
     cell::{Cell, Ref, RefCell},
     collections::VecDeque,
+    future::pending,
     rc::Rc,
     time::Duration,
 };
 
 use client::{Login, endpoint::Endpoint};
-use doctor::{Depth, Observer, Options, Report, Survey, diagnose, repair_step, survey::Member};
+use doctor::{Beat, Depth, Observer, Options, Report, Survey, diagnose, repair_step, survey::Member};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
@@ -57,6 +59,10 @@ pub struct Record {
     /// Grows with each change of the record.
     pub generation: i64,
     pub health: Health,
+    /// True if a member has changed since the survey in `health`.
+    pub is_outdated: bool,
+    /// The leader's revision in its last `Status` response.
+    pub revision: Option<i64>,
     pub series: Charted,
     /// The newest comes first. The texts are escaped.
     pub events: VecDeque<(Timestamp, String)>,
@@ -135,12 +141,15 @@ impl Monitor {
             },
         );
 
-        let mut has_changed = false;
+        let on_beat = |beat| self.record.borrow_mut().add_beat(beat);
+        let mut pulse = observer.pulse(PULSE, &on_beat);
         loop {
             let depth = if self.wants_thorough.get() { Depth::Thorough } else { Depth::Quick };
             // A listing from after the survey would be ahead of a busy cluster.
             let backup = store.and_then(|store| store.facts());
-            let pause = match observer.survey(depth).await {
+            let surveyed = tokio::select! { surveyed = observer.survey(depth) => surveyed, never = &mut pulse => match never {} };
+            let has_changed = std::mem::take(&mut self.record.borrow_mut().is_outdated);
+            let pause = match surveyed {
                 Ok(mut survey) => {
                     survey.backup = backup;
                     let pause = pause(&survey);
@@ -165,12 +174,15 @@ impl Monitor {
                 self.wants_thorough.set(false);
             }
 
-            let due = Instant::now() + pause;
-            has_changed = false;
-            while !has_changed && !self.wants_thorough.get() && Instant::now() < due {
-                sleep(PULSE).await;
-                has_changed = pause != PAUSE_REFUSED && observer.has_changed().await;
-            }
+            pulse =
+                if pause == PAUSE_REFUSED { Box::pin(pending()) } else { observer.pulse(PULSE, &on_beat) };
+            let rest = async {
+                let due = Instant::now() + pause;
+                while !self.record().is_outdated && !self.wants_thorough.get() && Instant::now() < due {
+                    sleep(PULSE / 4).await;
+                }
+            };
+            tokio::select! { () = rest => (), never = &mut pulse => match never {} }
         }
     }
 }
@@ -236,6 +248,13 @@ impl Record {
         texts
     }
 
+    fn add_beat(&mut self, Beat { has_changed, revision }: Beat) {
+        let before = (self.is_outdated, self.revision);
+        self.is_outdated |= has_changed;
+        self.revision = revision.or(self.revision);
+        self.generation += i64::from(before != (self.is_outdated, self.revision));
+    }
+
     fn add(&mut self, diagnosis: Diagnosis, given: &[String]) {
         let now = Timestamp::now();
         let survey = &diagnosis.survey;
@@ -258,6 +277,7 @@ impl Record {
         };
         texts.extend(self.troubles(survey));
         self.position = position.or(self.position);
+        self.revision = self.revision.filter(|_| position.is_some());
 
         for text in texts {
             self.events.push_front((now, text));

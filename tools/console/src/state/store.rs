@@ -1,83 +1,72 @@
-//! Lists the backup's store now and then.
+//! Lists the backup's store: for each request of the Backups page, and now and then for the doctor's checks.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, sync::Arc, time::Duration};
 
 use backup::{Inventory, Prospect, Source};
 use doctor::survey::Backup;
 use jiff::Timestamp;
-use tokio::{sync::Notify, task::spawn_blocking, time::sleep};
+use tokio::{sync::Mutex, task::spawn_blocking, time::sleep};
 
 /// The pause between listings. A week of backups takes over a hundred requests to list, and a cloud charges for each.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The first pause while the store has nothing to restore, as before a writer's first base. It doubles up to [`PAUSE`].
-const EMPTY_PAUSE: Duration = Duration::from_secs(1);
-/// A page that shows the backup accepts a listing of this many seconds, if the last took less than a second.
-const SHOWN_SECONDS_MAX: i64 = 5;
+/// The first pause while a restore would not find exactly one latest state. It doubles up to [`PAUSE`]. That is normal for a
+/// few seconds: before the first base, and while agents that have started together have a chain each.
+const UNSETTLED_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct Store {
     source: Arc<Source>,
     pub url: String,
     pub uses_instance_credentials: bool,
-    listing: RefCell<Option<Rc<Listing>>>,
-    wanted: Notify,
-}
-
-pub struct Listing {
-    pub begun: Timestamp,
-    ended: Timestamp,
-    pub inventory: Result<Inventory, String>,
-    prospect: Result<Prospect, String>,
+    /// Locked during a listing, so that an older one never replaces a newer one.
+    turn: Mutex<()>,
+    prospect: RefCell<Option<Result<Prospect, String>>>,
 }
 
 impl Store {
     pub fn new(source: Source, url: &str, uses_instance_credentials: bool) -> Store {
         let source = Arc::new(source);
         let url = url.to_owned();
-        Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
+        Store { source, url, uses_instance_credentials, turn: Mutex::default(), prospect: RefCell::default() }
     }
 
     pub async fn run(&self) {
-        let mut pause = Duration::ZERO;
+        let mut backoff = UNSETTLED_PAUSE;
         loop {
-            let source = self.source.clone();
-            let begun = Timestamp::now();
-            let listed = spawn_blocking(move || source.overview().map_err(|error| error.to_string())).await;
-
-            let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
-                Ok((inventory, prospect)) => (Ok(inventory), prospect.map_err(|error| error.to_string())),
-                Err(error) => (Err(error.clone()), Err(error)),
-            };
-            let is_empty = prospect.as_ref().is_ok_and(|prospect| prospect.states.is_empty());
-            pause = if is_empty { (2 * pause).clamp(EMPTY_PAUSE, PAUSE) } else { PAUSE };
-
-            self.listing.replace(Some(Rc::new(Listing {
-                begun,
-                ended: Timestamp::now(),
-                inventory,
-                prospect,
-            })));
-
-            tokio::select! { () = sleep(pause) => (), () = self.wanted.notified() => () }
+            let _shown_by_the_doctor = self.list().await;
+            if matches!(&*self.prospect.borrow(), Some(Ok(Prospect { states, damage: None })) if states.len() == 1)
+            {
+                backoff = UNSETTLED_PAUSE;
+                sleep(PAUSE).await;
+            } else {
+                sleep(backoff).await;
+                backoff = PAUSE.min(2 * backoff);
+            }
         }
     }
 
-    /// Returns the last listing, and asks for the next one early if that is cheap.
-    pub fn show(&self) -> Option<Rc<Listing>> {
-        let listing = self.listing.borrow().clone()?;
-        let is_cheap = listing.ended.duration_since(listing.begun).as_secs() == 0;
-        if is_cheap && Timestamp::now().duration_since(listing.ended).as_secs() >= SHOWN_SECONDS_MAX {
-            self.wanted.notify_waiters();
-        }
-        Some(listing)
+    /// Lists the store now. Also returns the time at which the listing has begun.
+    pub async fn list(&self) -> Result<(Inventory, Timestamp), String> {
+        let _turn = self.turn.lock().await;
+        let source = self.source.clone();
+        let begun = Timestamp::now();
+        let listed = spawn_blocking(move || source.overview().map_err(|error| error.to_string())).await;
+
+        let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok((inventory, prospect)) => {
+                (Ok((inventory, begun)), prospect.map_err(|error| error.to_string()))
+            }
+            Err(error) => (Err(error.clone()), Err(error)),
+        };
+        self.prospect.replace(Some(prospect));
+        inventory
     }
 
     /// The facts for the doctor. The backup counts as being as old as it was when it was listed.
     pub fn facts(&self) -> Option<Backup> {
-        let listing = self.listing.borrow().clone()?;
         Some(Backup {
             url: self.url.clone(),
             uses_instance_credentials: self.uses_instance_credentials,
-            prospect: listing.prospect.clone(),
+            prospect: self.prospect.borrow().clone()?,
         })
     }
 }

@@ -1,18 +1,15 @@
-//! Shows what a backup can restore.
+//! Shows what a backup can restore. The rows and the warnings are those of `quorate backup list`.
 
-use backup::{ChainSummary, Inventory, Span, moment};
+use backup::{ChainSummary, Inventory, Period, Span, moment};
 use jiff::Timestamp;
 use maud::{Markup, html};
 use notation::si_size;
-use terminal::span;
-use terminal::{argument, counted, line, name};
+use terminal::{argument, counted, line, name, span};
 
 use super::{
     Part, Reply,
     frame::{self, Tab},
-    widgets::{
-        Icon, Tone, badge, clock, command, empty, fact, loading, local, notice, number, percent, region,
-    },
+    widgets::{Icon, Tone, badge, clock, command, empty, fact, loading, local, notice, percent, region},
 };
 use crate::{
     link::Link,
@@ -21,77 +18,60 @@ use crate::{
 
 /// Limits the spans, the gaps and the chains that the timeline draws.
 const MARKS_MAX: usize = 500;
-const ROWS_MAX: usize = 50;
+/// The pause between two listings, for each chain and at most. Each chain takes requests, and a cloud charges for them.
+const PAUSE_PER_CHAIN_MS: u64 = 5000;
+const PAUSE_MAX_MS: u64 = 60_000;
 const DATE_TIME: &str = "%Y-%m-%d %H:%M:%S";
 
+fn card(content: Markup) -> Markup {
+    html! { section.card { (content) } }
+}
+
 pub fn page(console: &Console) -> Reply {
-    let content = html! { h1.unseen { "Backups" } (region(&Link::to("backups.part"), content(console))) };
-    frame::page(console, Tab::Backups, "Backups", content)
+    let list = region(&Link::to("backups.part"), card(loading("Listing the backup")));
+    frame::page(console, Tab::Backups, "Backups", html! { h1.unseen { "Backups" } (list) })
 }
 
-pub fn part(console: &Console) -> Part {
-    Part::from(content(console)).then(1000, Link::to("backups.part"))
-}
-
-fn content(console: &Console) -> Markup {
-    let card = |content| html! { section.card { (content) } };
+pub async fn part(console: &Console) -> Part {
     let Some(store) = &console.settings.store else {
         let advice = html! {
             p { "Name the backup location when you start the console:" }
             (command("quorate console --backup s3://BUCKET/PREFIX"))
         };
-        return card(empty(Icon::CLOCK, "No backup location was given", advice));
+        return card(empty(Icon::CLOCK, "No backup location was given", advice)).into();
     };
 
-    let Some(listing) = store.show() else { return card(loading("Listing the backup")) };
-    let url = html! { span.key { (name(&store.url)) } };
-    let inventory = match &listing.inventory {
-        Ok(inventory) => inventory,
+    let (markup, chains) = match store.list().await {
+        Ok((inventory, listed)) => (content(store, &inventory, listed), inventory.chains.len() as u64),
         Err(reason) => {
-            return card(empty(
-                Icon::CROSS,
-                "The backup location cannot be read",
-                html! { p { (url) } p { (line(reason)) } },
-            ));
+            let body = html! { p { span.key { (name(&store.url)) } } p { (line(reason)) } };
+            (card(empty(Icon::CROSS, "The backup location cannot be read", body)), 0)
         }
     };
+    Part::from(markup).then(PAUSE_MAX_MS.min(chains.max(1) * PAUSE_PER_CHAIN_MS), Link::to("backups.part"))
+}
 
-    let cluster_id = console.monitor.health().survey().and_then(|survey| survey.cluster_id);
-    let latest = inventory.spans.iter().max_by_key(|span| span.until).map(|span| span.cluster_id);
-    let is_foreign = cluster_id.zip(latest).is_some_and(|(own, latest)| own != latest);
-    let later = html! {
-        @if let Some(chain) = &inventory.later_format {
-            (notice(
-                Tone::Warning,
-                "A chain has a newer format.",
-                html! { "Only a newer quorate lists " (name(chain)) "." },
-            ))
-        }
-    };
-
-    if inventory.chains.is_empty() {
-        let advice =
-            html! { "The console looks in " (url) ". Does " code { "quorate backup run" } " write there?" };
-        return card(html! { (later) (empty(Icon::CLOCK, "The backup location holds no backup", advice)) });
-    }
-
+fn content(store: &Store, inventory: &Inventory, listed: Timestamp) -> Markup {
     html! {
         section.card {
-            header.title { h2 { "What can be restored" } span.muted { (url) " · listed at " (clock(listing.begun)) } }
-            (later)
-            @if is_foreign {
-                (notice(
-                    Tone::Warning,
-                    "The latest restorable state is not from this cluster.",
-                    html! { "It is from before a restore, or another cluster writes to this location." },
-                ))
+            header.title {
+                h2 { "What can be restored" }
+                span.muted { span.key { (name(&store.url)) } " · listed at " (clock(listed)) }
             }
-            (facts(inventory, listing.begun))
-            (timeline(inventory, listing.begun))
-            (restore(store, inventory))
+            @for warning in inventory.omission().into_iter().chain(inventory.warnings()) {
+                (notice(Tone::Warning, "Warning:", html! { (line(warning)) }))
+            }
+            @if inventory.chains.is_empty() {
+                @let advice = html! { "Does " code { "quorate backup run" } " write there?" };
+                (empty(Icon::CLOCK, "The backup location holds no backup", advice))
+            } @else {
+                (facts(inventory, listed))
+                (timeline(inventory, listed))
+                (restore(store, inventory))
+            }
         }
-        @if !inventory.gaps.is_empty() { (gaps(&inventory.gaps)) }
-        (chains(&inventory.chains, cluster_id))
+        @if !inventory.spans.is_empty() { (periods(&inventory.periods())) }
+        @if !inventory.chains.is_empty() { (chains(&inventory.chains)) }
     }
 }
 
@@ -189,25 +169,33 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
     }
 }
 
-fn gaps(gaps: &[Span]) -> Markup {
+fn state_badge(state: &str) -> Markup {
+    let tone = match state {
+        "restorable" => Tone::Good,
+        "damaged" | "GAP" => Tone::Bad,
+        _ => Tone::Plain,
+    };
+    badge(tone, state)
+}
+
+fn periods(periods: &[Period]) -> Markup {
     html! {
         section.card {
-            header { h2 { "Gaps" } @if gaps.len() > ROWS_MAX { span.muted { "The newest " (ROWS_MAX) } } }
-            table {
-                thead { tr { th { "From" } th.optional { "Until" } th.number { "Length" } th.grow { "Revisions" } } }
-                tbody {
-                    @for gap in newest(gaps, ROWS_MAX).iter().rev() {
-                        @let first = number(gap.first_revision);
-                        @let last = number(gap.last_revision);
+            header { h2 { "Periods" } }
+            div.scroll tabindex="0" role="group" aria-label="Periods" {
+                table {
+                    thead {
                         tr {
-                            td { (local(gap.from, DATE_TIME)) } td.optional { (local(gap.until, DATE_TIME)) }
-                            td.number { (length(gap.from, gap.until)) }
-                            td.grow {
-                                @if gap.first_revision == gap.last_revision { "None is missing" }
-                                @else if gap.first_revision > gap.last_revision {
-                                    "Fell from " (first) " to " (last) ", because of a restore"
-                                }
-                                @else { "Between " (first) " and " (last) }
+                            th { "State" } th { "From" } th.optional { "Until" } th.number { "Length" }
+                            th.grow { "Revisions" }
+                        }
+                    }
+                    tbody {
+                        @for Period { span, state, revisions } in periods.iter().rev() {
+                            tr {
+                                td { (state_badge(state)) }
+                                td { (local(span.from, DATE_TIME)) } td.optional { (local(span.until, DATE_TIME)) }
+                                td.number { (length(span.from, span.until)) } td.grow { (revisions) }
                             }
                         }
                     }
@@ -217,47 +205,28 @@ fn gaps(gaps: &[Span]) -> Markup {
     }
 }
 
-fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
-    let tone = |state| match state {
-        "restorable" => Tone::Good,
-        "damaged" => Tone::Bad,
-        _ => Tone::Plain,
-    };
-
+fn chains(chains: &[ChainSummary]) -> Markup {
     html! {
         section.card {
-            header {
-                h2 { "Chains" }
-                span.muted {
-                    "A chain is a base snapshot and the writes that follow it."
-                    @if chains.len() > ROWS_MAX { " These are the newest " (ROWS_MAX) "." }
-                }
-            }
-            table {
-                thead {
-                    tr {
-                        th.grow { "Chain" } th { "State" } th.number.optional { "Revisions" }
-                        th.number.optional { "Stored" } th.optional { "Verified" }
-                    }
-                }
-                tbody {
-                    @for chain in newest(chains, ROWS_MAX).iter().rev() {
+            header { h2 { "Chains" } span.muted { "A chain is a base snapshot and the writes that follow it." } }
+            div.scroll tabindex="0" role="group" aria-label="Chains" {
+                table {
+                    thead {
                         tr {
-                            td.grow {
-                                span.key { (chain.name) }
-                                @if cluster_id.is_some_and(|id| id != chain.cluster_id) {
-                                    " " (badge(Tone::Plain, "another cluster ID"))
-                                }
-                                @if let Some(problem) = &chain.problem { p.note { (line(problem)) } }
+                            th.grow { "Chain" } th { "State" } th.number.optional { "Revisions" }
+                            th.number.optional { "Stored" } th.optional { "Verified" } th.number { "Timeline" }
+                            th.optional { "Always kept" }
+                        }
+                    }
+                    tbody {
+                        @for chain in chains.iter().rev() {
+                            @let [name, state, revisions, stored, verified, timeline, kept] =
+                                chain.cells(|time| local(time, DATE_TIME));
+                            tr {
+                                td.grow { span.key { (name) } } td { (state_badge(&state)) }
+                                td.number.optional { (revisions) } td.number.optional { (stored) }
+                                td.optional { (verified) } td.number { (timeline) } td.optional { (kept) }
                             }
-                            td { (badge(tone(chain.state), chain.state)) }
-                            td.number.optional {
-                                @if let Some(span) = chain.span {
-                                    (number(span.first_revision)) " to " (number(span.last_revision))
-                                }
-                            }
-                            td.number.optional { (si_size(chain.stored_bytes)) }
-                            td.optional { (chain.verified.map_or("never".into(), |time| local(time, DATE_TIME))) }
                         }
                     }
                 }

@@ -319,7 +319,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
             ))
         }
         @else {
-            p.muted {
+            p.muted data-unsent {
                 "Nothing is written yet. "
                 @if draft.mod_revision == 0 { "The write fails if somebody else creates the key first." }
                 @else { "The write fails if the key has changed since revision " (number(draft.mod_revision)) "." }
@@ -330,7 +330,9 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
         form.actions method="post" action="write" {
             (draft.fields())
             input type="hidden" name="cluster" value=(preview.cluster_id);
-            @if !preview.is_unchanged { button.primary.danger[draft.is_deletion] { (draft.verb()) " the key" } }
+            @if !preview.is_unchanged {
+                button.primary.danger[draft.is_deletion] data-unsent { (draft.verb()) " the key" }
+            }
             (back)
         }
     };
@@ -412,7 +414,7 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
                 failure(console, &draft, &error, "The key has changed meanwhile. Nothing was written.")
             }
         },
-        Err(error) if !is_refusal(&error) => failure(
+        Err(error) if !error.reported().is_some_and(client::Error::is_refusal) => failure(
             console,
             &draft,
             &error,
@@ -420,16 +422,6 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
         ),
         Err(error) => failure(console, &draft, &error, "Nothing was written."),
     }
-}
-
-/// True if the error proves that a write has not been applied. A full database, for one, does not.
-fn is_refusal(error: &Error) -> bool {
-    use client::Code::{FailedPrecondition, InvalidArgument, NotFound, PermissionDenied, Unauthenticated};
-    let Error::Client(error) = error else { return false };
-    matches!(
-        error.code(),
-        Some(FailedPrecondition | InvalidArgument | NotFound | PermissionDenied | Unauthenticated)
-    )
 }
 
 #[cfg(test)]

@@ -11,7 +11,10 @@ use super::{
 };
 use crate::{
     link::Link,
-    state::{Console, monitor::Health},
+    state::{
+        Console,
+        monitor::{Health, Record},
+    },
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -104,8 +107,8 @@ fn document(console: &Console, current: Option<Tab>, title: &str, content: Marku
 }
 
 /// The state of the cluster in a few words.
-pub fn verdict(health: &Health) -> (Tone, String) {
-    let findings = match health {
+pub fn verdict(record: &Record) -> (Tone, String) {
+    let findings = match &record.health {
         Health::Unknown => return (Tone::Plain, "Asking the members".into()),
         Health::Refused(_) => return (Tone::Bad, "The login is refused".into()),
         Health::Surveyed(diagnosis) => &diagnosis.report.findings,
@@ -123,6 +126,7 @@ pub fn verdict(health: &Health) -> (Tone, String) {
     }
 
     match findings.iter().filter(|finding| finding.severity == Severity::Critical).count() {
+        0 if findings.is_empty() && record.is_outdated => (Tone::Plain, "Asking the members again".into()),
         0 if findings.is_empty() => (Tone::Good, "All is well".into()),
         0 => (Tone::Warning, counted(findings.len() as u64, "warning")),
         critical => (Tone::Bad, counted(critical as u64, "critical finding")),
@@ -130,7 +134,7 @@ pub fn verdict(health: &Health) -> (Tone, String) {
 }
 
 fn pill(console: &Console) -> Markup {
-    let (tone, words) = verdict(&console.monitor.health());
+    let (tone, words) = verdict(&console.monitor.record());
     html! { a.pill.(tone.class()) href="./" { (tone.icon()) (words) } }
 }
 

@@ -1,7 +1,5 @@
 //! The leases, each with its time and its keys.
 
-use std::time::Instant;
-
 use client::{CallOptions, method};
 use jiff::Timestamp;
 use keys::{Cluster, Error};
@@ -27,6 +25,9 @@ const LEASES_MAX: usize = 25;
 const KEYS_MAX: usize = 10;
 /// The shortest pause between two listings.
 const LIST_MS: u64 = 3000;
+/// The pause has a millisecond for this many leases, so a million are listed every 50 s. The time that a listing has taken
+/// would not show its cost, because it may have waited for a member.
+const LEASES_PER_MS: u64 = 20;
 
 fn part_link(params: &Params) -> Link {
     Link::to("leases.part").keeping(params, &["from"])
@@ -45,35 +46,30 @@ pub fn page(console: &Console, params: &Params) -> Reply {
 pub async fn part(console: &Console, params: &Params) -> Part {
     let from = u64::from_str_radix(params.text("from"), 16).unwrap_or(0);
     let listed = async { table(&console.long_reader().await?.cluster, from).await };
-    let begun = Instant::now();
     match listed.await {
-        // A million leases take long to list, and are then listed seldom.
-        Ok(table) => {
-            Part::from(table).then(LIST_MS.max(20 * begun.elapsed().as_millis() as u64), part_link(params))
-        }
+        Ok((table, count)) => Part::from(table).then(LIST_MS.max(count / LEASES_PER_MS), part_link(params)),
         Err(error) => trouble::part(console, &error, part_link(params)),
     }
 }
 
-async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
+/// Also returns the number of all leases.
+async fn table(cluster: &Cluster, from: u64) -> Result<(Markup, u64), Error> {
     let all = cluster
         .client
         .call(&method::LEASE_LEASES, CallOptions::with_timeout(cluster.timeout), LeaseLeasesRequest {})
         .await?
         .leases;
     if all.is_empty() {
-        return Ok(empty(
-            Icon::CLOCK,
-            "There are no leases",
-            html! { "A key with a lease is deleted when its client stops renewing the lease." },
-        ));
+        let advice = html! { "A key with a lease is deleted when its client stops renewing the lease." };
+        return Ok((empty(Icon::CLOCK, "There are no leases", advice), 0));
     }
 
     let mut ids: Vec<u64> = all.iter().map(|lease| lease.id as u64).filter(|id| *id >= from).collect();
     ids.sort_unstable();
 
-    Ok(html! {
-        p.muted { (counted(all.len() as u64, "lease")) ", listed at " (clock(Timestamp::now())) }
+    let count = all.len() as u64;
+    let table = html! {
+        p.muted { (counted(count, "lease")) ", listed at " (clock(Timestamp::now())) }
         table.listing {
             thead { tr { th { "Lease" } th.number { "Left" } th.number.optional { "Granted" } th.grow { "Keys" } } }
             tbody { @for id in ids.iter().take(LEASES_MAX) { (row(cluster, *id).await?) } }
@@ -84,7 +80,8 @@ async fn table(cluster: &Cluster, from: u64) -> Result<Markup, Error> {
                 a.button href=(Link::to("leases").with("from", notation::hex(*id))) { "Next leases" }
             }
         }
-    })
+    };
+    Ok((table, count))
 }
 
 async fn row(cluster: &Cluster, id: u64) -> Result<Markup, Error> {

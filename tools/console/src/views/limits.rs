@@ -1,28 +1,26 @@
-//! Shows the fullest limits of key prefixes.
+//! Shows the limits of key prefixes, as `quorate limit list` does.
 
+use jiff::Timestamp;
 use limit::{Limit, Listing};
 use maud::{Markup, html};
-use messages::limits::{Pattern, Size};
-use notation::si_size;
-use session::reports::Reason;
-use terminal::grouped;
+use messages::limits::Pattern;
 
 use super::{
     Part, trouble,
     usage::to_usage,
-    widgets::{Icon, Tone, badge, bar, empty, key_link, notice},
+    widgets::{Icon, Tone, badge, bar, clock, empty, key_link, notice},
 };
 use crate::{link::Link, state::Console};
 
-const ROWS_MAX: usize = 20;
 const REFRESH_MS: u64 = 5000;
 
 pub async fn part(console: &Console) -> Part {
     let link = Link::to("limits.part");
     match console.cluster().await {
         Ok(cluster) => {
+            let listed = html! { p.muted { "Listed at " (clock(Timestamp::now())) "." } };
             let listing = limit::list(&cluster.client, &console.settings.config, cluster.timeout).await;
-            Part::from(content(&listing)).then(REFRESH_MS, link)
+            Part::from(html! { (content(&listing)) (listed) }).then(REFRESH_MS, link)
         }
         Err(error) => trouble::part(console, &error, link),
     }
@@ -30,36 +28,29 @@ pub async fn part(console: &Console) -> Part {
 
 fn content(listing: &Listing) -> Markup {
     if listing.members.is_empty() {
-        return if listing.unseen.iter().all(|it| it.reason == Reason::NoRoute) {
-            empty(Icon::INFO, "Go etcd has no limits for prefixes", html! {})
-        } else {
-            empty(
-                Icon::LOCK,
-                "No member has reported its limits",
-                html! { @for it in &listing.unseen { p.muted { (it.text()) } } },
-            )
-        };
+        let reasons = html! { @for it in &listing.unseen { p { (it.text()) } } };
+        return empty(Icon::INFO, "No member reports its limits", reasons);
     }
     if listing.limits.is_empty() && listing.warnings.is_empty() {
         let advice = html! { code { "quorate limit set" } " keeps one application from filling the database for all." };
         return empty(Icon::INFO, "No prefix has a limit", advice);
     }
 
-    let hidden = listing.limits.len().saturating_sub(ROWS_MAX) + listing.omitted;
     html! {
         @for warning in &listing.warnings { (notice(Tone::Warning, "Warning:", html! { (warning) })) }
         div.scroll tabindex="0" role="group" aria-label="Limits" {
             table {
                 thead {
                     tr {
-                        th.grow { "Prefix" } th.optional { "Share of the limit" } th.number { "Used" }
-                        th.number { "Limit" } th.number { "Refused writes" }
+                        th.grow { "Prefix" } th.optional { "Share of the limit" } th.number { "Full" }
+                        th.number { "Used" } th.number { "Limit" } th.number { "Refused writes" }
+                        th.optional { "Rule" }
                     }
                 }
-                tbody { @for limit in listing.limits.iter().take(ROWS_MAX) { (row(limit)) } }
+                tbody { @for limit in &listing.limits { (row(limit)) } }
             }
         }
-        @if hidden > 0 { p.muted { "… and " (grouped(hidden as u64)) " more with less use." } }
+        @if let Some(rest) = listing.rest() { p.muted { (rest) } }
     }
 }
 
@@ -69,18 +60,17 @@ fn row(limit: &Limit) -> Markup {
     let is_rule = limit.prefix.0 == limit.rule.0;
     let folder =
         Pattern::parse(&limit.prefix.0).ok().filter(|_| is_rule).map_or(&limit.prefix.0[..], |it| it.base);
+    let [percent, used, size, refusals, _, rule] = limit.cells();
     html! {
         tr {
             td.grow {
                 (key_link(&limit.prefix.0, || to_usage(folder)))
                 @if limit.refuses_new_keys() { " " (badge(Tone::Bad, "full")) }
                 @if limit.has_refused_recently() { " " (badge(Tone::Bad, "refuses writes")) }
-                @if limit.is_separate { " " span.muted { "separate" } }
             }
             td.share.optional { (bar(&[(class, limit.percent.unwrap_or(0) as f64 / 100.0)])) }
-            td.number { (limit.used_bytes.map_or("–".into(), si_size)) }
-            td.number { (Size(limit.limit_bytes)) }
-            td.number { (grouped(limit.refusals)) }
+            @for figure in [percent, used, size, refusals] { td.number { (figure) } }
+            td.key.optional { (rule) }
         }
     }
 }

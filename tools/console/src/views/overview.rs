@@ -41,13 +41,13 @@ pub fn part(console: &Console, params: &Params) -> Part {
 
 fn content(console: &Console) -> Markup {
     let record = console.monitor.record();
-    let (tone, verdict) = frame::verdict(&record.health);
+    let (tone, verdict) = frame::verdict(&record);
 
     html! {
         section.card.hero.(tone.class()) {
             (tone.icon())
             div.verdict { h1 { (verdict) } p { (summary(console, &record.health)) } }
-            @if let Some(survey) = record.health.survey() { (facts(survey)) }
+            @if let Some(survey) = record.health.survey() { (facts(survey, record.revision)) }
         }
         @if record.health.survey().is_some_and(Survey::lacks_login) {
             (notice(
@@ -144,7 +144,8 @@ fn summary(console: &Console, health: &Health) -> String {
     format!("{answering} of {all} {}{leader}. {outlook}", if answering == 1 { "answers" } else { "answer" })
 }
 
-fn facts(survey: &Survey) -> Markup {
+/// `latest` is a revision that may be newer than the survey.
+fn facts(survey: &Survey, latest: Option<i64>) -> Markup {
     let reading = survey.leader().into_iter().chain(&survey.members).find_map(|member| member.reading());
     html! {
         @if let Some(reading) = reading {
@@ -152,7 +153,7 @@ fn facts(survey: &Survey) -> Markup {
                 @if let Some(keys) = reading.metric("etcd_debugging_mvcc_keys_total") {
                     (fact("Keys", grouped(keys as u64)))
                 }
-                @if let Some(revision) = reading.revision() { (fact("Revision", number(revision))) }
+                @if let Some(revision) = reading.revision().max(latest) { (fact("Revision", number(revision))) }
                 @if let Some(bytes) = reading.file_bytes() { (fact("Database", si_size(bytes.unsigned_abs()))) }
             }
         }

@@ -4,6 +4,7 @@ use client::{Code, EtcdError, Login};
 use http::StatusCode;
 use keys::Error;
 use maud::{Markup, html};
+use terminal::line;
 
 use super::{
     Part,
@@ -63,6 +64,11 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
             Icon::CROSS,
             "The database is full",
             html! { a href="./" { "The overview" } " says how to make room." },
+        ),
+        Error::Client(cause) if let Some(reason) = cause.limit_reason() => empty(
+            Icon::CROSS,
+            "The limit of a prefix is reached",
+            html! { "The member reports: " (line(reason)) "." },
         ),
         Error::Compacted(revision) => {
             let title = format!("Revision {} has been compacted", number(*revision));

@@ -2,6 +2,9 @@
 //!
 //! The parameters are `key` or `prefix`, `to`, and `new` to delete the keys of a prefix that did not exist then. `write`
 //! in place of `to` takes back only that revision. `leases` and `namespace` are as the flags of `quorate undo`.
+//!
+//! A page has one set of choices, and at most one plan. The plan contains the button that writes it, and the script removes
+//! both as soon as a choice changes.
 
 use std::{ops::ControlFlow, rc::Rc};
 
@@ -142,7 +145,9 @@ pub fn page(console: &Console, params: &Params) -> Reply {
             button { "Show the plan" }
             (hidden_fields(&Link::to("").keeping(params, &["key", "prefix", "namespace"])))
         }
-        @if wish.is_complete() { (region(&plan_link(params), loading("Comparing the keys"))) } @else { (incomplete()) }
+        div #plan {
+            @if wish.is_complete() { (region(&plan_link(params), loading("Comparing the keys"))) } @else { (incomplete()) }
+        }
     };
     wish.sheet(console, content)
 }
@@ -203,7 +208,7 @@ fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
             }
         }
         @if counts.writes() == 0 { (empty(Icon::CHECK, "There is nothing to write", html! {})) }
-        form.actions #plan method="post" action="undo" {
+        form.actions method="post" action="undo" {
             (hidden_fields(&plan_link(params).with("since", plan.revision).with("plan", plan.fingerprint)))
             @if counts.writes() > 0 {
                 button.primary.danger[counts.delete > 0] { (deeds(["Write", "Delete"], counts.writes(), counts.delete)) }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use keys::usage::{Size, Source, Usage};
+use keys::usage::{Size, Usage};
 use maud::{Markup, html};
 use notation::si_size;
 use terminal::{counted, grouped, name};
@@ -61,7 +61,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
                     @if prefix.is_empty() { "What fills the database" }
                     @else { a href="usage" { "All keys" } (Icon::CHEVRON) (breadcrumbs(&prefix, to_usage)) }
                 }
-                form.actions method="post" action="measure" {
+                form.actions action="usage" {
                     a.button href=(to_folder(&prefix, &Params::default())) { "Browse the keys" }
                     button { "Measure again" }
                     (hidden_fields(&to_usage(&prefix)))
@@ -84,19 +84,20 @@ pub async fn sizes(console: &Console, params: &Params) -> Part {
         Ok(cluster) => cluster,
         Err(error) => return trouble::part(console, &error, sizes_link(params)),
     };
-    let Some(measurement) = console.meter.measure(cluster, &params.key("prefix")) else {
+    let Some(measurement) = console.meter.measure(cluster, &params.key("prefix"), params.number("id")) else {
         return Part::from(loading("Waiting for another measurement")).then(300, sizes_link(params));
     };
 
     for _ in 0..WAIT_STEPS {
-        match measurement.work.result.get() {
-            Some(Ok((usage, time))) => return result(usage, *time).into(),
-            Some(Err(error)) => {
-                console.meter.drop_failures();
-                return trouble::part(console, error, sizes_link(params));
-            }
-            None => sleep(WAIT_STEP).await,
-        }
+        let Some(outcome) = measurement.work.result.get() else {
+            sleep(WAIT_STEP).await;
+            continue;
+        };
+        console.meter.finish(measurement.id);
+        return match outcome {
+            Ok(usage) => result(usage, measurement.begun).into(),
+            Err(error) => trouble::part(console, error, sizes_link(params)),
+        };
     }
 
     let (done, total) = measurement.work.progress();
@@ -104,7 +105,8 @@ pub async fn sizes(console: &Console, params: &Params) -> Part {
         progress value=[(total > 0).then_some(done.min(total))] max=(total.max(1)) aria-label="Progress" {}
         p { "This reads the whole database once. Go etcd first sends a snapshot." }
     };
-    Part::from(empty(Icon::CLOCK, "Measuring", progress)).then(50, sizes_link(params))
+    Part::from(empty(Icon::CLOCK, "Measuring", progress))
+        .then(50, sizes_link(params).with("id", measurement.id))
 }
 
 /// A group, or the rest.
@@ -146,12 +148,16 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
     let mut rows: Vec<Row> = usage.groups.iter().map(row).collect();
     rows.extend(usage.others().map(|size| Row { label: "all others".into(), link: None, size }));
     rows.retain(|row| row.bytes() > 0.0);
+
+    let remarks = html! {
+        p.muted {
+            "Bytes of keys and values at revision " (number(usage.revision)) ", measured at " (clock(time))
+            ". A compaction removes the history."
+        }
+        @for warning in usage.warnings(true) { (notice(Tone::Plain, "Note:", html! { (warning) })) }
+    };
     if rows.is_empty() {
-        return empty(
-            Icon::FOLDER,
-            "Nothing is stored here",
-            html! { "No key and no old version has this prefix." },
-        );
+        return html! { (empty(Icon::FOLDER, "Nothing was found under this prefix", html! {})) (remarks) };
     }
 
     html! {
@@ -162,27 +168,7 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             @if let Some(versions) = total.history_versions { (fact("Old versions", grouped(versions))) }
         }
         (treemap(&rows))
-        p.muted {
-            "Bytes of keys and values at revision " (number(usage.revision))
-            @if usage.source == Source::Snapshot { ", of a snapshot that was measured at " } @else { ", measured at " }
-            (clock(time))
-            ". A compaction removes the history."
-        }
-        @if usage.source == Source::Listing {
-            (notice(
-                Tone::Plain,
-                "The history is unknown.",
-                html! { "Reading the history needs the role root, and is not possible through a proxy with \
-                         a namespace." },
-            ))
-        }
-        @if !usage.exact {
-            (notice(
-                Tone::Plain,
-                "There are too many groups to track.",
-                html! { "A row may show less than its real size. The total is exact." },
-            ))
-        }
+        (remarks)
         (table(&rows))
     }
 }

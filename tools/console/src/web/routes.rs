@@ -57,7 +57,7 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
         "sizes" => usage::sizes(console, params).await,
         "limits" => crate::views::limits::part(console).await,
         "load" => usage::load(console).await,
-        "backups" => backups::part(console),
+        "backups" => backups::part(console).await,
         "plan" if console.settings.may_write => undo::plan(console, params).await,
         "step" if console.settings.may_write => undo::step(console, params).await,
         _ => return frame::not_found(console),
@@ -73,10 +73,6 @@ pub async fn post(console: &Rc<Console>, path: &str, form: Params) -> Reply {
         "check" => {
             console.monitor.ask_for_thorough();
             Reply::Redirect(Link::to("./"))
-        }
-        "measure" => {
-            console.meter.forget();
-            Reply::Redirect(Link::to("usage").keeping(&form, &["prefix"]))
         }
         "edit" | "review" | "write" | "undo" if !console.settings.may_write => frame::read_only(console),
         "edit" => edit::form(console, &form).await,

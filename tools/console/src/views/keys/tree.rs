@@ -63,7 +63,12 @@ pub async fn level(console: &Console, params: &Params) -> Part {
         if is_later && at.starts_with(&first.prefix.0) && !params.has("from") {
             let earlier =
                 level_link(&prefix, params).key("from", &first.entries[0].name.0[..prefix.len().max(1)]);
-            return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)).into());
+            let mut page = list(Some(wanted.to_vec())).await?;
+            // The selection does not exist, and would be the last entry.
+            if page.entries.is_empty() {
+                page = list(Some(keys::near_end(&reader.cluster, &first, ENTRIES_MAX as u64).await?)).await?;
+            }
+            return Ok(entries(&page, params, Some(earlier)).into());
         }
 
         // The demo asks its reader to watch the tree. A page that the reader has turned stays as it is.
