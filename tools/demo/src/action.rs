@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cobra::exit::write_line;
 use console::{Board, Report};
+use keys::undo::{self, Reason, Skipped};
 use rustix::process::Signal;
 use terminal::{counted, grouped, line};
 use tokio::time::{Instant, sleep};
@@ -242,23 +243,27 @@ impl Play<'_> {
         ));
         sleep(DELETED).await;
 
-        let undo = format!("undo --revision {revision} --apply");
-        // The undo keeps what the user has done to a key meanwhile.
-        let touched = cluster.keys_since(SHOP, revision).await?;
-        self.hosts.run_tool(&undo).await?;
-        let found = cluster.read(SHOP).await?;
-        let (rewritten, restored): (Keys, Keys) = keys.into_iter().partition(|(key, value)| {
-            touched.contains(key) || found.get(key).is_some_and(|now| now != value)
-        });
+        let (plan, applied) = cluster.revert(SHOP, revision).await?;
+        let is_restored = |key: &[u8]| {
+            plan.steps.iter().any(|step| step.key.0 == key && step.action.writes())
+                && applied.skipped_keys.iter().all(|skipped| skipped.key.0 != key)
+        };
+        let restored: Keys = keys.into_iter().filter(|(key, _)| is_restored(key)).collect();
         self.read_back(SHOP, &restored).await?;
-        let count = counted(restored.len() as u64, "key");
-        self.tell(format!("\"quorate {undo}\" has brought back {count}, with the same values."));
-        if !rewritten.is_empty() {
-            self.tell(format!(
-                "It has kept your later changes to {}.",
-                counted(rewritten.len() as u64, "key")
-            ));
+        self.tell(format!(
+            "Brought back {} with the same values, as \"quorate undo --revision {revision} --apply\" does.",
+            counted(restored.len() as u64, "key")
+        ));
+
+        let is_changed = |skipped: &&Skipped| skipped.reason == Reason::ChangedMeanwhile;
+        let kept = plan.counts.written_later + applied.skipped_keys.iter().filter(is_changed).count() as u64;
+        if kept > 0 {
+            self.tell(format!("The undo has kept your later changes to {}.", counted(kept, "key")));
         }
-        Ok(())
+
+        let left_out =
+            plan.counts.headings().filter(|(it, ..)| !it.writes() && *it != undo::Action::WrittenLater);
+        let reasons: Vec<String> = left_out.map(|(.., heading)| heading).collect();
+        if reasons.is_empty() { Ok(()) } else { Err(Error::LeftOut(reasons.join(". "))) }
     }
 }

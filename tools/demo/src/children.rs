@@ -83,20 +83,15 @@ impl Drop for Children {
 }
 
 impl Child {
-    /// Returns `None` while the process runs.
-    pub fn has_succeeded(&mut self) -> Option<bool> {
-        self.process.try_wait().map_or(Some(false), |status| status.map(|status| status.success()))
-    }
-
     pub fn runs(&mut self) -> bool {
-        self.has_succeeded().is_none()
+        matches!(self.process.try_wait(), Ok(None))
     }
 
     pub fn check_runs(&mut self) -> Result<()> {
         if self.runs() { Ok(()) } else { Err(self.exit_error()) }
     }
 
-    pub fn exit_error(&self) -> Error {
+    fn exit_error(&self) -> Error {
         if statvfs(&self.log).is_ok_and(|disk| disk.f_bavail * disk.f_frsize < FREE_BYTES_MIN) {
             return Error::DiskFull(self.name.clone());
         }

@@ -13,6 +13,10 @@ pub enum Error {
     Os { what: String, source: io::Error },
     #[error(transparent)]
     Call(#[from] client::Error),
+    #[error(transparent)]
+    Undo(#[from] keys::Error),
+    #[error("the undo has not brought back all keys. Its plan says: {0}.")]
+    LeftOut(String),
     #[error("{name} has exited, and its log ends with: {last_line}")]
     Exited { name: String, last_line: String },
     #[error("gave up waiting until {0}")]

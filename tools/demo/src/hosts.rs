@@ -11,6 +11,8 @@ use std::{
     time::Duration,
 };
 
+use backup::{Source, flags::INSTANCE};
+use cobra::flag::Flags;
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::{
@@ -129,15 +131,25 @@ impl Hosts {
             self.wait_until("all members serve", serves).await??;
         }
 
-        for Host { name, client_url, writer, .. } in &mut self.hosts {
+        for n in 0..SIZE {
+            let Host { name, client_url, writer, .. } = &mut self.hosts[n];
             if is_down(writer) {
                 let line = format!(
                     "backup run --endpoints {client_url} --data-dir {name} --to {BACKUP} --work-dir ."
                 );
                 *writer = Some(self.children.start(&format!("{name}-backup"), &line)?);
+                // Writers that start together begin a chain each, and the doctor reports a fork until they have linked them.
+                self.wait_until("the backup has begun", async |hosts| hosts.has_backup().await.then_some(()))
+                    .await?;
             }
         }
         Ok(())
+    }
+
+    async fn has_backup(&self) -> bool {
+        let url = self.dir().join(BACKUP).to_string_lossy().into_owned();
+        let list = move || Source::open(&url, &Flags::new([&INSTANCE])).ok()?.inventory().ok();
+        spawn_blocking(list).await.ok().flatten().is_some_and(|inventory| !inventory.spans.is_empty())
     }
 
     /// Repeats `look` until it finds something. Fails at once if a member exits by itself.
@@ -172,14 +184,6 @@ impl Hosts {
 
     pub async fn follower(&mut self) -> Result<usize> {
         Ok((self.leader().await? + 1) % SIZE)
-    }
-
-    /// Runs a tool of `quorate` against the cluster.
-    pub async fn run_tool(&mut self, line: &str) -> Result<()> {
-        let mut tool =
-            self.children.start("tool", &format!("{line} --endpoints {}", self.endpoints().join(",")))?;
-        let has_succeeded = self.wait_until("the tool ends", async |_| tool.has_succeeded()).await?;
-        if has_succeeded { Ok(()) } else { Err(tool.exit_error()) }
     }
 
     pub async fn kill(&mut self, n: usize) {

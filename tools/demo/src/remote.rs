@@ -1,12 +1,13 @@
 //! The calls that the demo makes, through an ordinary client.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
 use bytes::Bytes;
 use client::{CallOptions, Client, Config, method, metrics, prefix_range_end};
+use keys::{
+    Cluster, Reveal,
+    undo::{self, Applied, Detail, Past, Plan, Undo},
+};
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, StatusRequest};
 
 use crate::error::Result;
@@ -57,25 +58,25 @@ impl Remote {
         Ok(response.kvs.into_iter().map(|kv| (kv.key, kv.value)).collect())
     }
 
-    /// Returns the keys that have existed at any revision from `revision` on.
-    pub async fn keys_since(&self, prefix: &'static str, mut revision: i64) -> Result<BTreeSet<Bytes>> {
-        let mut keys = BTreeSet::new();
-        loop {
-            let range_end = prefix_range_end(prefix.as_bytes()).into();
-            let request = RangeRequest {
-                key: prefix.into(),
-                range_end,
-                revision,
-                keys_only: true,
-                ..Default::default()
-            };
-            let response = self.0.call(&method::RANGE, call(), request).await?;
-            keys.extend(response.kvs.into_iter().map(|kv| kv.key));
-            if revision >= response.header.unwrap_or_default().revision {
-                return Ok(keys);
-            }
-            revision += 1;
-        }
+    /// Does what `quorate undo --revision REVISION --apply PREFIX` does.
+    pub async fn revert(&self, prefix: &str, revision: i64) -> Result<(Plan, Applied)> {
+        let cluster = Cluster { client: self.0.clone(), timeout: CALL_TIMEOUT, allows_stale_reads: false };
+        let undo = Undo {
+            prefix: prefix.as_bytes(),
+            is_exact: false,
+            past: Past::Revision(revision - 1),
+            deletes_new: true,
+            touches_leased: false,
+            namespace: None,
+            keeps_later: true,
+        };
+        let reveal = Reveal { secrets: false, managed_fields: false };
+        let detail = Detail { limit: None, has_differences: Some(false), reveal };
+        let go_on = &mut |_, _| ControlFlow::Continue(());
+
+        let plan = undo::plan(&cluster, undo, revision, detail, go_on).await?;
+        let mut applied = undo::apply(&cluster, undo, &plan, None, go_on).await;
+        applied.error.take().map_or(Ok((plan, applied)), |error| Err(error.into()))
     }
 
     /// Returns the revision of the deletion, and the deleted keys.
