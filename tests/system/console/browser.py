@@ -25,8 +25,8 @@ from playwright.sync_api import (
 from .members import CONTROLS, TAGS
 
 WIDE, NARROW = {"width": 1280, "height": 900}, {"width": 400, "height": 800}
-# The passwords of the tests, etcd's simple tokens, and PEM files.
-CREDENTIALS = re.compile(r"password-of-|\b[A-Za-z]{16}\.\d+\b|-----BEGIN")
+# The passwords of the tests, etcd's simple tokens, JWTs, and PEM files.
+CREDENTIALS = re.compile(r"password-of-|\b[A-Za-z]{16}\.\d+\b|eyJ[\w-]+\.eyJ|-----BEGIN")
 # A theme changes only colours, so the dark theme gets only the rules about them.
 LOOKS = (("light", WIDE, None), ("dark", WIDE, ["color-contrast", "link-in-text-block"]), ("light", NARROW, None))
 AUDIT = """async (runOnly) => {

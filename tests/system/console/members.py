@@ -4,6 +4,9 @@ import base64
 import contextlib
 import http.client
 import json
+import os
+import re
+import signal
 import ssl
 import threading
 from collections.abc import Callable, Iterator, Mapping
@@ -83,7 +86,8 @@ class Members(Cluster):
         if user and user not in self.tokens:
             self.tokens[user] = self.call("auth/authenticate", {"name": user, "password": PASSWORDS[user]}, None)["token"]
         status, response = self.post(path, request, self.tokens.get(user))
-        if user and "invalid auth token" in response.get("message", ""):
+        # A change of the users or roles outdates a JWT.
+        if user and re.search("invalid auth token|revision of auth store is old", response.get("message", "")):
             del self.tokens[user]
             return self.call(path, request, user)
         if status != 200:
@@ -122,6 +126,21 @@ class Members(Cluster):
         if down := [name for name, member in self.members.items() if not member.running]:
             self.launch(*down)
             self.leader()
+
+    @contextlib.contextmanager
+    def paused(self, *names: str) -> Iterator[None]:
+        with contextlib.ExitStack() as resume:
+            for pid in [self[name].pid() for name in names]:
+                os.kill(pid, signal.SIGSTOP)
+                resume.callback(os.kill, pid, signal.SIGCONT)
+            yield
+
+    def add_tenant(self, name: str) -> None:
+        """Adds a user who may read and write only /tenants/NAME/."""
+        self.call("auth/role/add", {"name": name})
+        self.call("auth/role/grant", {"name": name, "perm": {"permType": "READWRITE", **prefix_range(f"/tenants/{name}/")}})
+        self.call("auth/user/add", {"name": name, "password": f"password-of-{name}"})
+        self.call("auth/user/grant", {"user": name, "role": name})
 
     @contextlib.contextmanager
     def under_load(self) -> Iterator[None]:

@@ -9,7 +9,7 @@ from kit.keys import encoded
 from playwright.sync_api import expect
 
 from .browser import Tab
-from .members import READABLE, READER, Members, kubernetes_object
+from .members import READABLE, READER, Members, kubernetes_object, prefix_range
 from .stage import Stage
 
 pytestmark = pytest.mark.console
@@ -63,6 +63,44 @@ def test_long_level(members: Members, tab: Tab) -> None:
     expect(tab.link("item-222", tab.tree)).to_be_in_viewport()
     tab.button("Go to the first keys").click()
     expect(items.first).to_have_text("item-000")
+
+
+def test_end_of_a_long_level(members: Members, editor: Tab) -> None:
+    """After the last key of a long level is deleted, the tree shows the keys before it."""
+    members.put_all({f"/ending/item-{n:03}": "v" for n in range(301)})
+    editor.open("delete", key="/ending/item-300")
+    editor.button("Delete the key").click()
+    editor.sees("This key does not exist")
+    expect(editor.button("Go to the first keys")).to_be_visible()
+    assert editor.link("item-299", editor.tree).count() == 1, editor.tree.inner_text()
+
+
+def test_search_again(members: Members, tab: Tab) -> None:
+    """The reload button and the Enter key each repeat a search, and the Back button also resets the search's text."""
+    members.put("/again/1-needle", "v")
+    tab.open("keys", search="needle")
+    box, found = tab.main.get_by_role("searchbox"), tab.tree.get_by_role("listitem")
+    expect(found).to_have_count(1)
+    for count, repeat in ((2, tab.button("Read the tree again").click), (3, lambda: box.press("Enter"))):
+        members.put(f"/again/{count}-needle", "v")
+        repeat()
+        expect(found).to_have_count(count, timeout=20_000)
+
+    tab.open("keys")
+    box.fill("needle")
+    expect(found).to_have_count(3)
+    tab.page.go_back()
+    expect(box).to_have_value("")
+
+
+def test_common_prefix(members: Members, tab: Tab) -> None:
+    """The prefix that the keys of one write share ends with a whole letter, on the page and in `quorate history`."""
+    members.put_all({"/ru/\u0430\u043b\u044c\u0444\u0430": "a", "/ru/\u0431\u0435\u0442\u0430": "b"})
+    members.call("kv/deleterange", prefix_range("/ru/"))
+    tab.open("keys", prefix="/ru/")
+    tab.button("Show past deletions").click()
+    assert tab.selection.locator(".listing .key").inner_text() == "/ru/"
+    assert " /ru/\u2026\n" in members.must(["quorate", "history", *members.login(), "/ru/", "--deleted"])
 
 
 def test_search(members: Members, tab: Tab) -> None:
@@ -329,7 +367,7 @@ def test_restricted_user(stage: Stage, members: Members) -> None:
     tab.open("usage")
     tab.sees("Permission denied")
     tab.open("usage", prefix=READABLE)
-    tab.sees("notice", "The history is unknown")
+    tab.sees("notice", "The history is not shown")
     assert not any("for root alone" in body for body in tab.bodies), "the reader gets a forbidden value"
 
 

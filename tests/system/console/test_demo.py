@@ -171,8 +171,6 @@ def test_actions(host, demo):
     tab = Tab(host.cleanup.enter_context(chromium()), demo, reads_responses=False)
     tab.open()
     tab.audit("Break something", "3 of 3 members answer")
-    # The console may list the store before its first base, and must not keep that listing for its usual minute.
-    expect(tab.page.locator("body")).not_to_contain_text("backup-missing", timeout=40_000)
     leader, members, shop = demo.leader(), demo.members(), demo.keys("/shop")
     with played(demo, tab, "Kill the leader", "1-kill"):
         tab.sees(f"Killed the leader {leader}", "2 of 3 members answer")
@@ -202,7 +200,7 @@ def test_actions(host, demo):
         del shop[max(shop)]
         expect(keys.locator("#tree summary", has_text="shop/")).to_contain_text(str(len(shop)))
         keys.close()
-        tab.sees("It has kept your later changes to 2 keys")
+        tab.sees("The undo has kept your later changes to 2 keys")
     assert demo.keys("/shop") == shop | {min(shop): encoded("newer")}, "the folder is not back"
     tab.audit("3 of 3 members answer")
     tab.page.screenshot(path=host.directory / "demo.png")
@@ -230,6 +228,39 @@ def test_actions(host, demo):
     demo.type("damage\n")
     demo.read("Nothing is lost")
     ends(demo, lambda demo: demo.process.kill(), keeps_files=True)
+
+
+def test_start(host, demo):
+    """The backup has one chain before the console opens, so the first survey finds nothing."""
+    listing = subprocess.check_output(["quorate", "backup", "list", f"--from={demo.dir}/backup", "-w=json"], timeout=PATIENCE)
+    assert [chain["state"] for chain in json.loads(listing)["chains"]] == ["restorable"]
+    tab = Tab(host.cleanup.enter_context(chromium()), demo)
+    tab.open()
+    expect(tab.main.get_by_text("the backup of this cluster is current")).to_be_attached()
+    assert not any(re.search("backup-(forked|missing)", body) for body in tab.bodies)
+
+
+def test_pause(host, demo):
+    """The revision rises while a member is paused, and the overview stops saying that all is well."""
+    tab = Tab(host.cleanup.enter_context(chromium()), demo, reads_responses=False)
+    tab.open()
+    tab.sees("3 of 3 members answer")
+    demo.type("pause\n")
+    until("a paused process", lambda: "T" in states())
+    revisions, verdicts = set(), set()
+    while "T" in states():
+        revisions.add(tab.fact("Revision").inner_text())
+        verdicts.add(tab.main.get_by_role("heading", level=1).inner_text())
+    assert len(revisions) >= 3 and verdicts - {"All is well"}, (revisions, verdicts)
+
+
+def test_delete_with_a_lease(demo):
+    """The demo gives the undo's own reason for a key that does not return."""
+    lease = subprocess.check_output(["etcdctl", f"--endpoints={demo.endpoints[0]}", "lease", "grant", "3600"], text=True).split()[1]
+    subprocess.check_call(["etcdctl", f"--endpoints={demo.endpoints[0]}", "put", "/shop/lock", "held", f"--lease={lease}"])
+    demo.type("delete\n")
+    assert "Leave out 1 key, with a lease" in demo.read(r"(This went wrong|Nothing is lost).*\n")[0]
+    assert len(demo.keys("/shop")) == 18
 
 
 @pytest.mark.parametrize("text", ["\x03", "\x04", "quit\n", None], ids=["ctrl_c", "ctrl_d", "quit", "hangup"])

@@ -78,7 +78,6 @@ def measure_huge_keys(tab: Tab, address: str) -> None:
     measure(tab, "folder of huge names", "keys?prefix=/names/", ("#tree", "000nnn"), ("#detail", f"{HUGE_KEYS} keys"))
     measure(tab, "huge value", "keys?key=/values/000", ("#tree", "001"), ("#detail", "only the start"))
     measure(tab, "history of a huge value", "keys?key=/values/000&tab=history", ("#detail", "version 11"))
-    tab.console.request("measure", {})
     measure(tab, "usage of huge names", "usage?prefix=/names/", ("main", "000nnn"))
     measure(tab, "usage of huge values", "usage?prefix=/values/", ("main", "Old versions"))
 

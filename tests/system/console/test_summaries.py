@@ -56,7 +56,6 @@ def test_usage(members: Members, tab: Tab) -> None:
     for _ in range(3):
         members.put("/usage/rewritten/key", "v" * 10_000)
     tab.open("usage", prefix="/usage/")
-    tab.button("Measure again").click()
     expect(tab.fact("Keys")).to_have_text("12")
     rows = tab.main.get_by_role("group", name="Sizes").locator("tbody").get_by_role("row")
     expect(rows.get_by_role("link")).to_have_text(["large/", "rewritten/", "small/"])
@@ -76,9 +75,46 @@ def test_a_large_flat_folder(members: Members, tab: Tab) -> None:
     """A folder of many small keys is one row, and the figures say when they were measured."""
     members.put_all({f"/big/{n}": "v" * 2000 for n in range(500)})
     tab.open("usage")
-    tab.button("Measure again").click()
     expect(tab.main.get_by_role("group", name="Sizes").locator("tbody").get_by_role("link").first).to_have_text("/big/")
     tab.sees(re.compile(r"measured at \d\d:\d\d:\d\d"))
+
+
+def test_usage_is_current(members: Members, tab: Tab) -> None:
+    """Each visit measures again, and an empty result has its time too."""
+    tab.open("usage", prefix="/current/")
+    tab.await_content()
+    assert re.search(r"measured at \d\d:\d\d:\d\d", tab.main.inner_text())
+    for count, visit in enumerate((lambda: tab.open("usage", prefix="/current/"), tab.button("Measure again").click), 1):
+        revision = members.put(f"/current/{count}", "v")
+        visit()
+        expect(tab.fact("Keys")).to_have_text(str(count), timeout=30_000)
+        tab.sees(f"at revision {revision:,}")
+
+
+def test_leases_after_a_wait(members: Members, tab: Tab) -> None:
+    """A listing that has waited for the members does not delay the next one."""
+    lease = members.call("lease/grant", {"TTL": 600})["ID"]
+    tab.open("leases")
+    row = tab.main.get_by_role("row").filter(has_text=f"{int(lease):016x}")
+    expect(row).to_be_visible()
+    with tab.page.expect_response("**/leases.part") as waited, members.paused(*members.members):
+        tab.page.wait_for_event("request", lambda request: request.url.endswith("leases.part"))
+        tab.page.wait_for_timeout(1500)
+    assert waited.value.headers["quorate-next"] == "3000 leases.part"
+    members.call("lease/revoke", {"ID": lease})
+    expect(row).to_have_count(0)
+
+
+def test_overview_beside_a_paused_member(stage: Stage, members: Members) -> None:
+    """The revision keeps rising while the survey waits for a member."""
+    tab = stage.tab(stage.console(*members.login(), "--command-timeout=10m"))
+    tab.open()
+    tab.sees("3 of 3 members answer")
+    # The test's own requests go to the first member.
+    follower = next(name for name in ("m2", "m3") if members[name] is not members.leader())
+    with members.paused(follower):
+        for _ in range(3):
+            expect(tab.fact("Revision")).to_have_text(f"{members.put('/paused/key', 'v'):,}", timeout=20_000)
 
 
 def test_leases_count_down(members: Members, tab: Tab) -> None:
@@ -117,7 +153,7 @@ def test_backups(stage: Stage, members: Members, tab: Tab) -> None:
     expect(tab.main.get_by_role("img", name=re.compile("2 spans since .* with 1 gap"))).to_be_visible()
     expect(tab.fact("Gaps")).to_have_text("1")
     expect(tab.fact("Last verification")).to_contain_text("ago")
-    expect(tab.main.get_by_role("cell", name="restorable")).to_have_count(2)
-    tab.sees(re.compile(r"Between [\d,]+ and [\d,]+"))
+    expect(tab.main.get_by_role("group", name="Chains").get_by_role("cell", name="restorable")).to_have_count(2)
+    tab.sees(re.compile(r"GAP\s.*\d+ to \d+"))
     members.must(["sh", "-c", tab.main.get_by_text("quorate backup restore --from").inner_text()])
     assert (members.directory / "restored.db").exists(), "the page's command restores nothing"

@@ -3,11 +3,13 @@
 import re
 
 import pytest
+from kit import until
 from kit.keys import encoded
 from playwright.sync_api import expect
 
 from .browser import Tab
-from .members import Members, kubernetes_object
+from .members import Members, kubernetes_object, prefix_range
+from .stage import Stage
 
 pytestmark = pytest.mark.console
 
@@ -192,7 +194,8 @@ def test_undo_follows_its_choices(members: Members, editor: Tab) -> None:
     editor.main.get_by_role("checkbox", name="Also delete newer keys").uncheck()
     editor.sees("Keep 1 key")
     editor.field("Return to revision").fill(str(second))
-    editor.button("Write 1 key").click()
+    assert editor.button(re.compile("^Write")).count() == 0, "the old plan can still be written"
+    editor.button("Show the plan").click()
     editor.sees(f"back to {second}.")
     assert members.get("/choices/old") == b"third"
     editor.button("Write 1 key").click()
@@ -203,6 +206,85 @@ def test_undo_follows_its_choices(members: Members, editor: Tab) -> None:
     editor.sees("Changes as they happen")
     editor.page.go_back()
     editor.sees("Wrote 1 key.")
+
+
+def test_undo_after_back(members: Members, editor: Tab) -> None:
+    """After the Back button, the choices are those of the plan, and a double click writes only that plan."""
+    old, new = ({f"/undo-back/{kind}-{n}": kind for n in range(count)} for kind, count in (("old", 3), ("new", 32)))
+    then = members.put_all(old)
+    members.call("kv/deleterange", prefix_range("/undo-back/"))
+    members.put_all(new)
+    editor.open("undo", prefix="/undo-back/", to=then)
+    box = editor.main.get_by_role("checkbox", name="Also delete newer keys")
+    editor.sees("Keep 32 keys")
+    box.check()
+    editor.sees("Delete 32 keys")
+    editor.page.go_back()
+    editor.sees("Keep 32 keys")
+    assert not box.is_checked()
+    editor.button("Write 3 keys").dblclick()
+    editor.sees("Wrote 3 keys.")
+    assert all(members.get(key) == value.encode() for key, value in (old | new).items())
+
+
+def test_a_late_plan_is_not_shown(members: Members, editor: Tab) -> None:
+    """A plan that arrives after a choice has changed brings no button."""
+    then = members.put("/late/key", "first")
+    members.put("/late/key", "second")
+    held = []
+    editor.page.route("**/plan.part?*", lambda route: held.append(route))
+    with editor.page.expect_request("**/plan.part?*"):
+        editor.open("undo", prefix="/late/", to=then)
+    editor.field("Return to revision").fill(str(then - 1))
+    with editor.page.expect_request_finished(lambda request: "plan.part" in request.url):
+        held[0].continue_()
+    editor.await_content()
+    assert editor.button(re.compile("^Write")).count() == 0
+
+
+def test_back_after_a_refused_write(members: Members, editor: Tab) -> None:
+    """The Back button returns to the text of a write that was refused, and does not offer to send it again."""
+    key = "/refused/key"
+    members.put(key, "stored")
+    editor.open("edit", key=key)
+    review(editor, "my text")
+    editor.sees("Nothing is written yet")
+    members.put(key, "the other tab's")
+    editor.button("Change the key").click()
+    editor.sees("The key has changed meanwhile")
+    editor.page.go_back()
+    editor.button("Back to the editor").wait_for(timeout=10_000)
+    expect(editor.main).not_to_contain_text(re.compile("Nothing is written yet|Change the key"))
+    editor.button("Back to the editor").click()
+    expect(editor.field("Value")).to_have_value("my text")
+
+
+def test_back_after_a_network_cut(stage: Stage, members: Members) -> None:
+    """The text of a write also outlasts the browser's own error page."""
+    editor = stage.tab(stage.writing)
+    editor.open("edit", **{"in": "/cut/key"})
+    review(editor, "my text")
+    editor.page.route("**/write", lambda route: route.abort("connectionreset"))
+    editor.button("Create the key").click()
+    until("the browser shows its error", lambda: editor.page.wait_for_timeout(50) or editor.page.url.startswith("chrome-error:"))
+    editor.page.go_back()
+    editor.button("Back to the editor").click(timeout=10_000)
+    expect(editor.field("Value")).to_have_value("my text")
+    assert members.get("/cut/key") is None
+
+
+@pytest.mark.parametrize("folder", ["/two/", "/\u0645\u06cc\u200c\u0631\u0648\u0645/", "/bell\a/"], ids=["plain", "joiner", "quoted"])
+def test_new_key_in_a_folder(members: Members, editor: Tab, folder: str) -> None:
+    """A name that is typed for a new key follows the folder's."""
+    editor.open("keys", prefix=folder)
+    editor.link("New key").click()
+    expect(editor.field("Key")).to_be_focused()
+    editor.page.keyboard.type("name")
+    assert editor.field("Key").input_value() == (r'"/bell\a/name"' if "\a" in folder else f"{folder}name")
+    review(editor, "value")
+    editor.button("Create the key").click()
+    editor.sees("Changed at revision")
+    assert members.get(f"{folder}name") == b"value"
 
 
 def test_revert_without_a_common_prefix(members: Members, editor: Tab) -> None:
