@@ -35,14 +35,14 @@ def opened(host, browser, url):
 def compare(host, tab, url):
     """Checks that the page has the command's periods, chains and warnings. The page has the newest first, and its own format of times."""
     lines = host.run("quorate", "backup", "list", "--from", url).stdout.splitlines()
-    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in reversed(lines) if line.startswith("|")]
+    rows = [[cell.strip() for cell in line.split("│")[1:-1]] for line in reversed(lines) if line.startswith("│")]
     tab.open("backups")
     tab.await_content()
 
     def shown(name):
         table = tab.main.get_by_role("group", name=name).locator("tbody tr")
         return table.evaluate_all("(rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent))")
-    assert tab.main.locator(".notice").all_inner_texts() == [f"Warning: {line}" for line in lines if line[0] not in "+|"]
+    assert tab.main.locator(".notice").all_inner_texts() == [f"Warning: {line}" for line in lines if line[0] not in "┌├└│"]
     assert [(row[0], row[-1]) for row in shown("Periods")] == [(row[0], row[-1]) for row in rows if len(row) == 4][:-1]
     assert shown("Chains") == [row for row in rows if len(row) == 7][:-1]
 

@@ -233,8 +233,8 @@ def test_a_late_plan_is_not_shown(members: Members, editor: Tab) -> None:
     members.put("/late/key", "second")
     held = []
     editor.page.route("**/plan.part?*", lambda route: held.append(route))
-    with editor.page.expect_request("**/plan.part?*"):
-        editor.open("undo", prefix="/late/", to=then)
+    editor.open("undo", prefix="/late/", to=then)
+    until("the page asks for its plan", lambda: editor.page.wait_for_timeout(50) or held)
     editor.field("Return to revision").fill(str(then - 1))
     with editor.page.expect_request_finished(lambda request: "plan.part" in request.url):
         held[0].continue_()
