@@ -232,7 +232,7 @@ def test_a_late_plan_is_not_shown(members: Members, editor: Tab) -> None:
     then = members.put("/late/key", "first")
     members.put("/late/key", "second")
     held = []
-    editor.page.route("**/plan.part?*", lambda route: held.append(route))
+    editor.page.route(re.compile("plan.part"), lambda route: held.append(route))
     editor.open("undo", prefix="/late/", to=then)
     until("the page asks for its plan", lambda: editor.page.wait_for_timeout(50) or held)
     editor.field("Return to revision").fill(str(then - 1))
