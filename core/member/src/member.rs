@@ -534,7 +534,7 @@ impl Member {
         Context {
             member_id: self.settings.member_id,
             backend_bytes: self.counted_bytes(),
-            quota_bytes: self.settings.quota_bytes,
+            quota_bytes: self.settings.quota_bytes.filter(|_| !self.is_learner()),
             apply_checks: self.queue.apply_rule.choice.checks,
             are_checks_in_doubt: self.queue.apply_rule.is_in_doubt(),
         }

@@ -100,9 +100,6 @@ impl Server {
         }
         let autopilot = Autopilot::new(config.autopilot, &member, now);
 
-        let root_setup = config.root_password.map(|password| Box::new(RootSetup::new(password)));
-        member.withhold_announcements(root_setup.as_ref().is_some_and(|setup| setup.may_refuse(&member)));
-
         let mut server = Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id.0, config.hash_secret),
@@ -118,7 +115,7 @@ impl Server {
             standing: Standing::Joining,
             rights: Standing::Joining.rights(),
             is_stale: false,
-            root_setup,
+            root_setup: config.root_password.map(|password| Box::new(RootSetup::new(password))),
             is_serving: false,
             departure: None,
             shutdown: None,
@@ -359,10 +356,8 @@ impl Server {
 
     fn tick_root_setup(&mut self) -> Result<Option<SecretJob>, Fault> {
         let Some(setup) = &mut self.root_setup else { return Ok(None) };
-        let may_refuse = setup.may_refuse(&self.member);
-        self.member.withhold_announcements(may_refuse);
         match self.standing {
-            Standing::Joining | Standing::Verifying if may_refuse => {
+            Standing::Joining | Standing::Verifying if setup.may_refuse(&self.member) => {
                 return setup.tick(&mut self.member, self.now);
             }
             Standing::AwaitsRoot => return setup.tick(&mut self.member, self.now),

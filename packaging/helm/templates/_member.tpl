@@ -22,7 +22,7 @@ ETCD_AUTO_COMPACTION_RETENTION: {{ .v.autoCompactionRetention | default "" | toJ
 ETCD_QUORATE_CLUSTER_VERSION_MAX: {{ toString .s.version | replace "latest" "" | quote }}
 {{- if .s.hasPassword }}
 {{ .s.passwordVariable }}: /etc/quorate/password
-{{- if .v.auth.rbac.keepOpenCluster }}
+{{- if eq .s.passwordVariable "ETCD_ROOT_PASSWORD_FILE" }}
 ALLOW_NONE_AUTHENTICATION: "yes"
 {{- end }}
 {{- end }}

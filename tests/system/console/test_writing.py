@@ -273,6 +273,18 @@ def test_back_after_a_network_cut(stage: Stage, members: Members) -> None:
     assert members.get("/cut/key") is None
 
 
+def test_second_click_on_a_review(members: Members, editor: Tab) -> None:
+    """The second half of a double click does not confirm the review that its first half has loaded."""
+    editor.open("edit", **{"in": "/double/key"})
+    review(editor, "my text")
+    editor.button("Create the key").hover()
+    editor.page.mouse.down(click_count=2)
+    editor.page.mouse.up(click_count=2)
+    editor.button("Back to the editor").click()
+    expect(editor.field("Value")).to_have_value("my text")
+    assert members.get("/double/key") is None
+
+
 @pytest.mark.parametrize("folder", ["/two/", "/\u0645\u06cc\u200c\u0631\u0648\u0645/", "/bell\a/"], ids=["plain", "joiner", "quoted"])
 def test_new_key_in_a_folder(members: Members, editor: Tab, folder: str) -> None:
     """A name that is typed for a new key follows the folder's."""

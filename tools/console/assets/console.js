@@ -312,6 +312,9 @@ document.addEventListener("click", (event) => {
     void fill(region, control.dataset.swap);
   } else if (!(control instanceof HTMLButtonElement)) {
     follow(control, event);
+  } else if (control.form?.method === "post" && event.detail > 1) {
+    // The first click may have loaded this page, with a button that writes under the pointer.
+    event.preventDefault();
   } else if (control.id === "theme") {
     switchTheme();
   } else if ("copy" in control.dataset) {

@@ -14,15 +14,12 @@ fn a_learner_serves_the_gateway_and_refuses_grpc() {
     site.until("get key --consistency s @2", 0, "");
 
     // Only the voters' quota counts.
-    site.expect(&format!("put big {} @1", "v".repeat(120_000)), 0, "OK");
-    site.expect(&format!("put big {} @1", "w".repeat(120_000)), 0, "OK");
-    site.until("get big --consistency s @2", 0, "www");
-    site.expect("snapshot save committed.db @2", 0, "saved");
-
+    let large = format!(r#"{{"key": "Yw==", "value": "{}"}}"#, "A".repeat(400_000));
     // The key and its value are `a`.
     for (path, body, part) in [
         ("lease/grant", r#"{"ID": 7, "TTL": 600}"#, r#""TTL":"600""#),
-        ("kv/put", r#"{"key": "YQ==", "value": "YQ==", "lease": 7}"#, r#""revision":"4""#),
+        ("kv/put", r#"{"key": "YQ==", "value": "YQ==", "lease": 7}"#, r#""revision":"2""#),
+        ("kv/put", &large, r#""revision":"3""#),
         ("kv/range", r#"{"key": "YQ=="}"#, r#""value":"YQ==""#),
         ("lease/keepalive", r#"{"ID": 7}"#, r#""TTL":"600""#),
         ("lock/lock", r#"{"name": "Yg==", "lease": 7}"#, r#""key":"#),

@@ -153,6 +153,17 @@ fn an_emptied_member_refills_itself_if_its_cluster_is_said_to_exist() {
 }
 
 #[test]
+fn a_root_password_in_a_variable_does_not_hold_up_a_repair() {
+    let mut site = filled(3);
+    site.prepare(&["user add root:pw", "auth enable"]);
+    site.kill(&[3]);
+    fs::remove_dir_all(site.dir().join("m3")).unwrap();
+    site.member(3).environment.push(("ETCD_ROOT_PASSWORD".into(), "pw".into()));
+    site.start(3, "--initial-cluster-state=existing");
+    site.until("get key --user root:pw @3", 0, VALUE);
+}
+
+#[test]
 fn an_emptied_or_restored_first_member_stops_and_goes_on_as_its_last_words_say() {
     let mut site = filled(1);
     let mut members = vec![site.member(1).entry()];

@@ -25,6 +25,12 @@ impl Server {
         if standing != self.standing {
             self.enter(standing);
         }
+
+        // A repair ends only once the member has published its attributes, and then starts it again.
+        if let Some(setup) = &self.root_setup {
+            let may_refuse = self.rights.has_data && setup.may_refuse(&self.member);
+            self.member.withhold_announcements(may_refuse);
+        }
     }
 
     #[cold]

@@ -128,6 +128,9 @@ impl Identity {
                 self.keyring.path().display(),
                 self.keyring.secrets().fingerprints().join(", ")
             ),
+            None if matches!(self.usage, Usage::Client { .. }) => {
+                "the member's certificate is from no secret; if it has its own --cert-file, add its CA with --cacert".into()
+            }
             None => "the other side's certificate is from no secret; give it the secret file, or a certificate from \
                      `quorate secret issue`"
                 .into(),

@@ -135,8 +135,8 @@ def test_policy(chart) -> None:
 
 def test_open_clusters(chart) -> None:
     """A client port stays open beside a password or the secret only if the values say so."""
-    assert "ALLOW_NONE_AUTHENTICATION" not in render()
-    expect('ALLOW_NONE_AUTHENTICATION: "yes"', render("auth.rbac.keepOpenCluster=true"))
+    for value, is_kept in [("null", True), ("true", True), ("false", False)]:
+        assert ("ALLOW_NONE_AUTHENTICATION" in render(f"auth.rbac.keepOpenCluster={value}")) == is_kept
 
     own = ["auth.client.secureTransport=true", "auth.client.existingSecret=c"]
     expect("ETCD_AUTO_TLS", render(*own))

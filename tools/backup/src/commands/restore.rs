@@ -95,7 +95,7 @@ pub fn explain_damage(error: &Error, part: Option<&Rebuilt>) -> String {
         |Rebuilt { replayed, .. }| {
             let revision = replayed.replica.revision();
             format!(
-                "The latest moment that can be restored is {}. To restore it, add --to-revision {revision}.",
+                "The latest moment that can be restored is {}. To restore it, use --to-revision {revision}.",
                 show(replayed.time)
             )
         },

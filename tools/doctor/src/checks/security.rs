@@ -254,11 +254,13 @@ pub fn root_password(survey: &Survey, shell: &Shell, report: &mut Report) {
     for (member, _) in ignoring {
         let message =
             format!("the root password in the settings of {} is not in force: {cause}", member.label());
-        let advice =
-            Step::note("Or correct the member's root password, or remove it, and restart the member.");
-        let command = shell.run(words, &survey.endpoints()).only("To put it in force:");
+        let advice = Step::note(
+            "If that is intended, correct or remove the member's root password, and restart the member.",
+        );
+        let command =
+            shell.run(words, &survey.endpoints()).only("Otherwise, to put the member's password in force:");
         report.add(
-            Finding::new("root-password", Severity::Warning, message).about([member]).fix([command, advice]),
+            Finding::new("root-password", Severity::Warning, message).about([member]).fix([advice, command]),
         );
     }
 }

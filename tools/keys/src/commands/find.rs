@@ -22,7 +22,8 @@ use crate::{
 
 const VALUES: Flag = Flag::bool("values", "search the values too, which reads all of them");
 const KEYS_MAX: Flag =
-    Flag::new("keys-max", Kind::Uint, "1000000", "the maximum number of keys to search; 0 searches all");
+    Flag::new("keys-max", Kind::Uint, "1000000", "the maximum number of keys to search; 0 searches all")
+        .overridable();
 
 pub static COMMAND: Command<()> = Command {
     usage: "find WORD [PREFIX] [options]",
@@ -33,7 +34,8 @@ pub static COMMAND: Command<()> = Command {
     flags: &[
         VALUES,
         Flag { usage: "with --values: search the values of Kubernetes' Secrets too", ..SHOW_SECRETS },
-        Flag::new("limit", Kind::Int, "100", "the maximum number of keys to print; 0 prints all"),
+        Flag::new("limit", Kind::Int, "100", "the maximum number of keys to print; 0 prints all")
+            .overridable(),
         KEYS_MAX,
         Flag { usage: "begin after this key", ..AFTER },
         REV,

@@ -43,7 +43,8 @@ pub static COMMAND: Command<()> = Command {
            For a prefix, it prints one line for each revision that has created, changed or deleted keys under it.\n",
     example: "  quorate history /registry/configmaps/default/settings\n  quorate history /registry/ --deleted",
     flags: &[
-        Flag::new("limit", Kind::Int, "20", "print only this many of the newest changes; 0 prints all"),
+        Flag::new("limit", Kind::Int, "20", "print only this many of the newest changes; 0 prints all")
+            .overridable(),
         DELETED,
         SHOW_SECRETS,
         SHOW_MANAGED,

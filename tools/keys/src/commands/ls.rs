@@ -25,7 +25,8 @@ pub static COMMAND: Command<()> = Command {
     example: "  quorate ls\n  quorate ls /registry/pods",
     flags: &[
         AFTER,
-        Flag::new("limit", Kind::Int, "1000", "the maximum number of entries to print; 0 prints all"),
+        Flag::new("limit", Kind::Int, "1000", "the maximum number of entries to print; 0 prints all")
+            .overridable(),
         REV,
     ],
     action: Some(()),

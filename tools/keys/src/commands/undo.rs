@@ -109,7 +109,8 @@ pub static COMMAND: Command<()> = Command {
             Kind::Int,
             "20",
             "the maximum number of keys to list for each kind of change; 0 lists all",
-        ),
+        )
+        .overridable(),
         SHOW_SECRETS,
         SHOW_MANAGED,
     ],

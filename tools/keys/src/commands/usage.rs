@@ -37,7 +37,7 @@ pub static COMMAND: Command<()> = Command {
     example: "  quorate usage\n  quorate usage /registry/events/\n  quorate usage --snapshot etcd.db",
     flags: &[
         DEPTH,
-        Flag::new("limit", Kind::Int, "20", "the maximum number of rows to print, up to 1000"),
+        Flag::new("limit", Kind::Int, "20", "the maximum number of rows to print, up to 1000").overridable(),
         SNAPSHOT,
         LIVE_ONLY,
         WORK_DIR,

@@ -24,7 +24,7 @@ const CIPHERS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Warning {
-    /// `sibling`, `owner`, `encryption-key`, `limit` or `shared-revision`.
+    /// `sibling`, `owner`, `terminating`, `encryption-key`, `limit` or `shared-revision`.
     pub id: &'static str,
     /// Escaped for a terminal.
     pub message: String,
@@ -45,6 +45,8 @@ pub struct Signs {
     written_uids: HashSet<String>,
     /// The owners of each restored object that has any.
     owners: Vec<Vec<String>>,
+    /// The number of restored objects that have a `deletionTimestamp`.
+    terminating: u64,
     /// The first key under each provider and encryption key.
     ciphers: BTreeMap<(String, String), Vec<u8>>,
 }
@@ -69,6 +71,7 @@ impl Signs {
             self.ciphers.entry((provider, key_name)).or_insert_with(|| key.to_vec());
         }
 
+        self.terminating += u64::from(object.is_terminating);
         self.written_uids.insert(object.uid);
         if mismatch.action == Action::Restore && !object.owners.is_empty() {
             self.owners.push(object.owners);
@@ -103,6 +106,15 @@ impl Signs {
                 counted(orphans as u64, "object")
             );
             warnings.push(Warning { id: "owner", message });
+        }
+
+        if self.terminating > 0 {
+            let message = format!(
+                "Kubernetes was already deleting {} of this plan, and will go on, also with the contents of a namespace. \
+                 To keep such an object, choose an earlier state.",
+                counted(self.terminating, "object")
+            );
+            warnings.push(Warning { id: "terminating", message });
         }
 
         for ((provider, key_name), key) in self.ciphers {

@@ -236,6 +236,11 @@ fn an_object_that_waits_for_its_finalizer_moves_to_another_cluster() {
     new.put("/shop/reused", &live);
     std::fs::copy(old.dir().join("old.db"), new.dir().join("old.db")).expect("a file");
     new.expect(
+        "undo /shop/ --from old.db --allow-other-history",
+        0,
+        "was already deleting 1 object of this plan",
+    );
+    new.expect(
         "undo /shop/ --from old.db --allow-other-history --will-restart-clients --apply",
         3,
         "Wrote 1 key",
