@@ -56,8 +56,8 @@ pub fn write(mut text: Vec<u8>, count: u64) {
 }
 
 pub(crate) fn flush() {
-    if let Some(queue) = QUEUE.get() {
-        queue.flush(Instant::now() + FLUSH_TIME_MAX);
+    if QUEUE.get().is_some_and(|queue| !queue.flush(Instant::now() + FLUSH_TIME_MAX)) {
+        log::warn!("the audit log is blocked or slow, and lacks its last lines");
     }
 }
 

@@ -130,8 +130,9 @@ impl Queue {
         self.0.has_item.notify_one();
     }
 
-    /// Waits until the lines queued so far are written, the output is blocked, or `deadline` has passed.
-    pub fn flush(&self, deadline: Instant) {
+    /// Waits until the lines queued so far are written, the output is blocked, or `deadline` has passed. Returns true if
+    /// they are written.
+    pub fn flush(&self, deadline: Instant) -> bool {
         let mut state = self.0.lock();
         let queued = state.queued;
         while state.written < queued {
@@ -140,9 +141,10 @@ impl Queue {
             let is_unchanged = |state: &mut State| state.written == before;
             match self.0.has_written.wait_timeout_while(state, left.min(BLOCKED_AFTER), is_unchanged) {
                 Ok((next, wait)) if !wait.timed_out() => state = next,
-                _ => return,
+                _ => return false,
             }
         }
+        true
     }
 }
 

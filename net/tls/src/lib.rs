@@ -25,6 +25,7 @@ mod record_limit;
 pub mod secret;
 mod self_signed;
 mod settings;
+mod shared_ca;
 mod subject;
 mod validity;
 mod verify;

@@ -2,7 +2,7 @@
 //!
 //! [`Acceptor`](crate::Acceptor) and [`Connector`](crate::Connector) read and validate the files.
 
-use crate::{Subject, certificates, record_limit, secret::Identity};
+use crate::{record_limit, secret::Identity};
 use rustls::{
     CipherSuite, SupportedCipherSuite, SupportedProtocolVersion,
     crypto::{CryptoProvider, aws_lc_rs},
@@ -131,25 +131,6 @@ impl Settings {
     /// The identity, if its secrets decide who may connect.
     pub fn verifying_identity(&self) -> Option<&Arc<Identity>> {
         if self.insecure_skip_verify { None } else { self.identity.as_ref() }
-    }
-
-    /// Keeps the applications of the client port, which has the settings `clients`, off this peer port.
-    ///
-    /// If both ports trust one CA and no names are allowed, only a certificate's hosts tell a member from an application, as
-    /// under kubeadm. That works only if members have hosts, which this member's own certificate shows.
-    pub fn exclude_clients_of(&mut self, clients: &Settings) {
-        // The acceptors report a file that cannot be read.
-        let [own, theirs] = [&self.ca_file, &clients.ca_file].map(|path| {
-            path.as_deref().and_then(|path| certificates::authorities(Some(path)).ok()).unwrap_or_default()
-        });
-        let dialling = self.client_certificate.as_ref().or(self.certificate.as_ref());
-
-        self.requires_host = own.iter().any(|root| theirs.iter().any(|other| other.key == root.key))
-            && self.allowed_names.is_empty()
-            && self.allowed_hosts.is_empty()
-            && dialling
-                .and_then(|pair| Subject::of_file(&pair.certificate))
-                .is_some_and(|own| own.has_host());
     }
 
     /// True if an acceptor with these settings verifies the certificates of clients. Only then does `crl_file` apply.

@@ -427,11 +427,18 @@ fn a_change_of_roles_refuses_no_permitted_watch() {
         let revision = put(&log_in(&pair.member().await).await, "other/", 1).await;
         expect_events(&mut old, revision..=revision, 1).await;
 
-        // A new stream fails, so that its client logs in again. If it does not, it gets the reason.
-        let open = async || root.duplex(&method::WATCH, call(), create("k/", 0)).await;
-        let first = async { open().await?.1.next().await }.await;
-        assert_eq!(first.unwrap_err().code(), Some(Code::Unavailable));
-        let refusal = next(&mut open().await.unwrap()).await;
+        // A new stream fails, so that its client logs in again. If it does not, it gets the reason in the end.
+        let begun = std::time::Instant::now();
+        let refusal = loop {
+            match async { root.duplex(&method::WATCH, call(), create("k/", 0)).await?.1.next().await }.await {
+                Ok(refusal) => break refusal.unwrap(),
+                Err(error) => assert_eq!(error.code(), Some(Code::Unavailable)),
+            }
+            assert!(begun.elapsed() < PATIENCE);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        };
+        // Other clients of the user may have got the same token from a login just now.
+        assert!(begun.elapsed() > Duration::from_secs(3));
         assert!(refusal.cancel_reason.contains("revision of auth store is old"), "{refusal:?}");
         watch(&log_in(&pair.proxy().await).await, "k/", 0).await;
     });

@@ -53,7 +53,7 @@ impl Watches {
     ) -> Result<(), Status> {
         let (sender, paused) = mpsc::unbounded_channel();
         let token = caller.token.clone();
-        let may_log_in_again = !self.broadcasts.lock().is_outdated(&token);
+        let may_log_in_again = !self.broadcasts.lock().is_long_outdated(&token);
         let stream = Arc::new(Stream { outbox, token, may_log_in_again, paused: sender });
         let session = Session { watches: self, caller, stream };
         let Watches { source, broadcasts, turns, .. } = self;

@@ -93,6 +93,9 @@ impl Meter {
         let prefix = prefix.to_vec();
         spawn_blocking(move || {
             let work_dir = work_dir.lock().unwrap_or_else(PoisonError::into_inner);
+            if work.is_stopped.load(Relaxed) {
+                return;
+            }
             let usage = Handle::current().block_on(tally(&cluster, &prefix, &work_dir, &work));
             work.result.get_or_init(|| usage);
         });

@@ -18,7 +18,7 @@ pub struct Store {
     pub url: String,
     pub uses_instance_credentials: bool,
     /// Locked during a listing, so that an older one never replaces a newer one.
-    turn: Mutex<()>,
+    turn: Arc<Mutex<()>>,
     prospect: RefCell<Option<Result<Prospect, String>>>,
 }
 
@@ -26,7 +26,7 @@ impl Store {
     pub fn new(source: Source, url: &str, uses_instance_credentials: bool) -> Store {
         let source = Arc::new(source);
         let url = url.to_owned();
-        Store { source, url, uses_instance_credentials, turn: Mutex::default(), prospect: RefCell::default() }
+        Store { source, url, uses_instance_credentials, turn: Arc::default(), prospect: RefCell::default() }
     }
 
     pub async fn run(&self) {
@@ -46,10 +46,15 @@ impl Store {
 
     /// Lists the store now. Also returns the time at which the listing has begun.
     pub async fn list(&self) -> Result<(Inventory, Timestamp), String> {
-        let _turn = self.turn.lock().await;
+        let turn = self.turn.clone().lock_owned().await;
         let source = self.source.clone();
         let begun = Timestamp::now();
-        let listed = spawn_blocking(move || source.overview().map_err(|error| error.to_string())).await;
+        let listed = spawn_blocking(move || {
+            // The listing goes on if its request is cancelled.
+            let _turn = turn;
+            source.overview().map_err(|error| error.to_string())
+        })
+        .await;
 
         let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
             Ok((inventory, prospect)) => {

@@ -27,6 +27,7 @@ use proto::etcdserverpb::{ResponseHeader, WatchResponse};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    time::{Duration, Instant},
 };
 use tonic::Status;
 
@@ -35,6 +36,9 @@ const CANDIDATES_MAX: usize = 8;
 
 /// The number of outdated tokens that are remembered. A client whose token is forgotten only tries once more.
 const OUTDATED_MAX: usize = 256;
+/// Two logins of a user within one second give the same JWT. So for this long, an outdated one may come from another
+/// client that has just logged in.
+const LOGIN_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The key range and the token that a broadcast's watchers have in common.
 type Topic = (Range, Token);
@@ -51,8 +55,8 @@ pub struct Table {
     positions: BTreeSet<(Topic, i64, WatchNumber)>,
     places: BTreeMap<Key, Place>,
     next_number: WatchNumber,
-    /// The latest JWTs that have ended a stream because roles had changed.
-    outdated: VecDeque<Token>,
+    /// The latest JWTs that have ended a stream because roles had changed, each with the time at which it first did.
+    outdated: VecDeque<(Token, Instant)>,
 }
 
 enum Place {
@@ -291,15 +295,16 @@ impl Table {
         }
     }
 
-    pub fn is_outdated(&self, token: &Token) -> bool {
-        self.outdated.contains(token)
+    /// True if a client that presents this token has not logged in again, although it was asked to.
+    pub fn is_long_outdated(&self, token: &Token) -> bool {
+        self.outdated.iter().any(|(known, since)| known == token && since.elapsed() > LOGIN_TIME_MAX)
     }
 
     /// Tells each watcher of a stream that `cause` is about to end where to resume. Its last event may be compacted.
     pub fn prepare_retry(&mut self, stream: &Stream, cause: &Error) {
-        if needs_new_token(cause) && !self.is_outdated(&stream.token) {
+        if needs_new_token(cause) && self.outdated.iter().all(|(known, _)| *known != stream.token) {
             self.outdated.truncate(OUTDATED_MAX - 1);
-            self.outdated.push_front(stream.token.clone());
+            self.outdated.push_front((stream.token.clone(), Instant::now()));
         }
 
         let stream = stream.outbox.id();
