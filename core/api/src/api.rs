@@ -300,6 +300,10 @@ impl Api {
         member.hub().lacks_room() || self.services.has_long_responses()
     }
 
+    pub fn config(&self) -> &Config {
+        &self.shared.config
+    }
+
     pub fn budget(&self) -> &Budget {
         &self.shared.budget
     }

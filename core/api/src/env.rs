@@ -158,6 +158,11 @@ impl Env<'_> {
         self.stream_deadlines.remove(id);
     }
 
+    #[cold]
+    pub fn status_of(&self, reject: &state::Reject) -> Status {
+        status::explained(reject, self.member.state().moves())
+    }
+
     pub fn is_auth_enabled(&self) -> bool {
         self.member.state().auth().is_enabled()
     }

@@ -21,7 +21,7 @@ use crate::{
     outage::Outage,
     peer::{
         self,
-        leases::{Follower, Renewals, Renewed, TimeToLive},
+        leases::{Follower, Renewals, Renewed, TTL_MOVED, TimeToLive},
     },
     request::Call,
     status,
@@ -253,6 +253,9 @@ impl Leases {
             Renewal::NotFound if renewals.further.is_empty() => peer::text(404, "lease not found"),
             Renewal::NotFound => renew_further(&renewals, 0, env),
             Renewal::NotPrimary => peer::text(400, "not a primary lessor"),
+            Renewal::Refused(_) => {
+                peer::protobuf(&Renewed { lease: renewals.lease, ttl: TTL_MOVED, further: Vec::new() })
+            }
             Renewal::Expired => {
                 self.expired.push(Waiter::Peer(id, renewals, confirmation));
                 return;
@@ -281,7 +284,7 @@ fn renew_further(renewals: &Renewals, ttl: i64, env: &mut Env<'_>) -> HttpRespon
     let further = renewals.further.iter().map_while(|lease| match env.member.renew(*lease) {
         Renewal::Renewed { ttl } => Some(ttl),
         Renewal::NotFound => Some(0),
-        Renewal::NotPrimary | Renewal::Expired | Renewal::ClearCheckpoint => None,
+        Renewal::NotPrimary | Renewal::Expired | Renewal::ClearCheckpoint | Renewal::Refused(_) => None,
     });
     peer::protobuf(&Renewed { lease: renewals.lease, ttl, further: further.collect() })
 }
@@ -300,6 +303,11 @@ pub fn grant(mut call: Call, holder: &Holder, env: &mut Env<'_>) -> Result<(), S
 
 pub fn revoke(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::LeaseRevokeRequest = call.decode()?;
+    let state = env.member.state();
+    if let Err(reject) = state.moves().check_revocation(state.leases(), request.id) {
+        access::check_leased_keys(&call.credentials, Access::Write, Some(request.id), env)?;
+        return Err(env.status_of(&reject));
+    }
     env.propose(&call, Payload::LeaseRevoke(&request))
 }
 

@@ -33,9 +33,9 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use state::{
     Bounds, ChunkedResponse, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep,
-    RangeTask,
-    auth::Refusal,
+    RangeTask, Reject,
     kv::{Invalid, MessageSizes, RangeStream, StreamStep, check},
+    limits::Write,
 };
 
 /// Once a turn of the main loop has produced this many bytes of responses, further reads wait for the next turn. This keeps
@@ -142,8 +142,8 @@ impl Ranges {
             ReadStep::Stream(request, credentials) => self.open_stream(id, request, &credentials, env),
             ReadStep::Txn(request, credentials) => self.read_txn(id, request, &credentials, env),
         };
-        if let Err(refusal) = allowed {
-            env.fail(id, &status::of_auth(refusal));
+        if let Err(reject) = allowed {
+            env.fail(id, &env.status_of(&reject));
         }
     }
 
@@ -163,8 +163,9 @@ impl Ranges {
         request: pb::RangeRequest,
         credentials: &Credentials,
         env: &mut Env<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Reject> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
+        env.member.state().moves().check_range(&request)?;
 
         // A read that has already taken long enough to be logged as slow bypasses the row cache, because that fast path
         // records no details for the slow-request log.
@@ -187,10 +188,12 @@ impl Ranges {
         request: pb::TxnRequest,
         credentials: &Credentials,
         env: &mut Env<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Reject> {
         access::check(credentials, env, |state, caller| {
             state.auth().check_txn(caller, state.leases(), &request, state::ApplyChecks::All)
         })?;
+        let state = env.member.state();
+        state.moves().check_write(state.leases(), Write::Txn(&request))?;
         self.respond_or_scan(id, None, env.member.state_mut().txn_read(request), env);
         Ok(())
     }
@@ -201,8 +204,9 @@ impl Ranges {
         request: pb::RangeRequest,
         credentials: &Credentials,
         env: &mut Env<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Reject> {
         access::check_read(credentials, &request.key, &request.range_end, env)?;
+        env.member.state().moves().check_range(&request)?;
 
         let max = STREAM_MESSAGE_BYTES_MAX.min(env.budget.limit() / 4);
         let sizes = MessageSizes { target: env.config.request_bytes_max, max };

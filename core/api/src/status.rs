@@ -4,9 +4,16 @@ use call::Status;
 use member::proposal::Refused;
 use messages::{
     limits::{self, NEW_KEYS_PERCENT, Size},
+    moves::Stage,
     refusal::ClientRefusal,
 };
-use state::{Reject, auth::Refusal, kv::Invalid, limits::Claim};
+use state::{
+    Reject,
+    auth::Refusal,
+    kv::Invalid,
+    limits::Claim,
+    moves::{Move, Moves},
+};
 
 pub use call::code::*;
 
@@ -22,6 +29,32 @@ pub fn invites_retry(status: &Status) -> bool {
 pub fn of_reject(reject: &Reject) -> Status {
     let (code, message) = state::status(reject);
     new(code, message)
+}
+
+/// Like [`of_reject`], and says where a prefix has moved. A prefix that is still arriving is only unavailable.
+pub fn explained(reject: &Reject, moves: &Moves) -> Status {
+    let mut status = of_reject(reject);
+    let Reject::Moved { id, .. } = *reject else { return status };
+    let Some(Move { prefix, rule, .. }) = moves.iter().find(|found| found.rule.id == id) else {
+        return status;
+    };
+
+    let (prefix, endpoints) = (notation::quote(prefix), &rule.endpoints);
+    match rule.stage {
+        Stage::Arriving | Stage::Arrived => {
+            return new(
+                UNAVAILABLE,
+                &format!("etcdserver: prefix not ready: {prefix} is being moved to this cluster"),
+            );
+        }
+        Stage::Fenced | Stage::Copying | Stage::Aborted => {
+            status.message += &format!(": {prefix} is being switched to the cluster at {endpoints}");
+        }
+        Stage::Moved | Stage::Deleting | Stage::Finished => {
+            status.message += &format!(": {prefix} is now served by the cluster at {endpoints}");
+        }
+    }
+    status
 }
 
 pub fn of_auth(refusal: Refusal) -> Status {

@@ -217,14 +217,13 @@ impl Watches {
         rights.identify(credentials, env);
 
         let range = KeyRange::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end));
-        let mut filters = Filters::default();
-        for filter in request.filters {
-            match FilterType::try_from(filter) {
-                Ok(FilterType::Noput) => filters.no_put = true,
-                Ok(FilterType::Nodelete) => filters.no_delete = true,
-                Err(_) => {}
-            }
-        }
+        let first_revision = match env.member.state().moves().check_watcher(request.watch_id, &range) {
+            Ok(first_revision) => first_revision,
+            Err(reject) => return self.refuse(stream, revision, &env.status_of(&reject).message, env),
+        };
+
+        let has = |filter: FilterType| request.filters.contains(&filter.into());
+        let filters = Filters { no_put: has(FilterType::Noput), no_delete: has(FilterType::Nodelete) };
         let create = Create {
             range,
             start_revision: request.start_revision,
@@ -241,9 +240,13 @@ impl Watches {
             return;
         }
 
-        if let Err(refused) = env.member.hub_mut().create(stream, create, revision) {
-            self.refuse(stream, revision, &refused.to_string(), env);
-            return;
+        let hub = env.member.hub_mut();
+        match hub.create(stream, create, revision) {
+            Ok(id) if (1..first_revision).contains(&request.start_revision) => {
+                hub.cancel_as_compacted(stream, id, first_revision);
+            }
+            Ok(_) => {}
+            Err(refused) => return self.refuse(stream, revision, &refused.to_string(), env),
         }
 
         if request.progress_notify

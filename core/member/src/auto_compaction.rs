@@ -50,6 +50,10 @@ impl AutoCompaction {
         }
     }
 
+    pub fn policy(&self) -> Policy {
+        self.policy
+    }
+
     /// Returns the revision to compact at, if a compaction is due. Call this again at [`AutoCompaction::wake_at`].
     pub fn poll(&mut self, now: Time, current_revision: i64, leader: bool) -> Option<i64> {
         if now < self.next_sample_at {

@@ -38,6 +38,8 @@ impl<T> Journal<T> {
 impl Record {
     pub(crate) fn of(applied: &state::Applied, changed_keys: usize) -> Record {
         let revision = (changed_keys > 0).then_some(applied.revision);
-        Record::Applied { request_id: applied.request_id, is_rejected: applied.result.is_err(), revision }
+        let is_rejected =
+            !matches!(applied.result, Ok(_) | Err(state::Reject::Moved { is_applied: true, .. }));
+        Record::Applied { request_id: applied.request_id, is_rejected, revision }
     }
 }

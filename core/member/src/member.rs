@@ -17,6 +17,7 @@ mod lease_clock;
 mod limits;
 mod long_entry;
 mod markers;
+mod moves;
 mod returns;
 mod settings;
 mod snapshot_pauses;
@@ -82,6 +83,7 @@ pub struct Member {
     compaction: Compaction,
     versions: Versions,
     limit_jobs: limits::LimitJobs,
+    moves: moves::SeenMoves,
     now: Time,
     stats: Stats,
 }
@@ -120,12 +122,14 @@ impl Member {
             compaction: Compaction::new(auto_compaction),
             versions: Versions::default(),
             limit_jobs: limits::LimitJobs::default(),
+            moves: moves::SeenMoves::default(),
             now: Time::ZERO,
             stats: Stats::default(),
         };
 
         // Compute this member's remaining database quota now, because a leader may ask for it before the first tick does so.
         member.report_room();
+        member.follow_moves();
         member
     }
 
@@ -579,6 +583,8 @@ impl Member {
             self.stats.totals.lease(event);
             self.expiry.deadlines.observe(event, self.state.leases(), self.expiry.clock.now());
         }
+
+        self.follow_moves();
 
         let mut waits_for_compaction = false;
         match applied.effect.take() {

@@ -12,6 +12,7 @@ pub mod keep;
 pub mod limits;
 pub mod log;
 pub mod members;
+pub mod moves;
 pub mod process;
 pub mod refusal;
 pub mod release;
@@ -20,6 +21,11 @@ pub mod settings;
 pub mod stoppable;
 pub mod top;
 pub mod usage;
+
+/// True for a key that holds a rule of a limit or a move. Such a key belongs to its cluster, so no tool copies it.
+pub fn is_rule(key: &[u8]) -> bool {
+    key.starts_with(limits::RULES) || key.starts_with(moves::RULES)
+}
 
 #[cfg(test)]
 mod tests;

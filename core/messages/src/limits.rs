@@ -229,6 +229,9 @@ pub struct Report {
     /// False for a member that ignores a separate rule, and a rule with a `*` in the middle.
     #[serde(default)]
     pub knows_separate_rules: bool,
+    /// The cluster's unfinished moves of prefixes. Only the report of all limits has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<crate::moves::Unfinished>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

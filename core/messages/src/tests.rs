@@ -143,3 +143,24 @@ fn settings() {
     pin::<settings::Settings>(r#"{"member_id":1, "flags":{"data-dir":"d"}, "peer_tls":"unset"}"#);
     pin::<Vec<settings::PeerTls>>(r#"["optional", "required"]"#);
 }
+
+#[test]
+fn moves() {
+    use moves::{Side, Stage};
+    assert_eq!(moves::PATH, "/quorate/moves");
+    pin::<moves::Rule>(r#"{"id":1, "stage":"fenced", "endpoints":"a,b", "base":2}"#);
+    pin::<moves::Unfinished>(r#"{"prefix":"p", "stage":"moved", "endpoints":"a"}"#);
+    pin::<moves::Report>(
+        r#"{"member_id":1, "revision":2, "has_snapshot":true, "compacts_by_revision":false, "txn_ops_max":3,
+            "request_bytes_max":4, "database_bytes":5, "quota_bytes":6, "shared_lease":null}"#,
+    );
+    for name in ["copying", "fenced", "moved", "deleting", "finished", "arriving", "arrived", "aborted"] {
+        assert_eq!(pin::<Stage>(&format!("{name:?}")).name(), name);
+    }
+
+    assert_eq!(Side::of_key(b"quorate/moves/out//a/"), Some((Side::Source, &b"/a/"[..])));
+    assert_eq!(Side::of_key(b"quorate/moves/in/a"), Some((Side::Target, &b"a"[..])));
+    for reserved in ["", "q", "quorate/", "quorate/moves/in/", "quorate/limits/a"] {
+        assert_eq!(Side::of_key(&Side::Source.key(reserved.as_bytes())), None, "{reserved}");
+    }
+}

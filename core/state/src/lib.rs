@@ -6,12 +6,13 @@
 //!
 //! Invariants:
 //! - An entry's changes and the consistent index that covers them are in the same sealed batch.
-//! - A rejected request changes nothing, except that a write over the quota is applied anyway, as in etcd.
+//! - A rejected request changes nothing, except that a write over the quota, or to a prefix that has moved away, is
+//!   applied anyway, as in etcd.
 //! - Members that applied the same entries hold the same rows, except for lease TTLs raised to a local minimum.
 //!
 //! [`command`] decodes an entry, and `machine/apply.rs` dispatches it to [`kv`], [`lease`], [`member`], [`auth`] or
 //! `alarm`. [`version`] has the rules for cluster and storage versions, and [`space`] those for the quota. [`limits`]
-//! counts the bytes under limited key prefixes.
+//! counts the bytes under limited key prefixes, and [`moves`] closes the prefixes that move between clusters.
 
 mod alarm;
 pub mod auth;
@@ -23,6 +24,7 @@ pub mod lease;
 pub mod limits;
 mod machine;
 pub mod member;
+pub mod moves;
 mod op;
 mod rows;
 pub mod space;
@@ -69,6 +71,11 @@ pub enum Reject {
     TooManyLearners,
     /// An alarm request with an action that etcd does not define.
     UnknownAlarmAction,
+    /// The move with this ID has closed a prefix of the request. With `is_applied`, the request has had its effect here.
+    Moved {
+        id: u64,
+        is_applied: bool,
+    },
     Auth(auth::Refusal),
 }
 

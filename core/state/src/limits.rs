@@ -21,16 +21,17 @@ mod refusals;
 mod report;
 mod table;
 
+pub(crate) use claims::covers;
 pub use claims::{Claim, Write};
 pub use count::Count;
 pub use forecast::Forecast;
 pub use gain::{Gain, GainRead, GainStep};
 
-use crate::Error;
+use crate::{Error, rows};
 use backend::{Buffer, Ticket};
 use bytes::Bytes;
 use messages::limits::{Invalid, Pattern, REVISION_BYTES, RULES, Setting};
-use mvcc::{Collect, KeyRange, KeyValueRef, Mvcc, PutWalk, Scan, ValueSizes};
+use mvcc::{KeyRange, KeyValueRef, Mvcc, PutWalk, ValueSizes};
 use refusals::Refusals;
 use std::collections::{BTreeMap, VecDeque};
 use table::Table;
@@ -58,14 +59,9 @@ pub struct Limits {
 impl Limits {
     /// Loads the size limits of key prefixes from a store that has just been restored, and sums the bytes under them.
     pub(crate) fn restore(mvcc: &Mvcc, buffer: &Buffer, sizes: &ValueSizes) -> Result<Limits, Error> {
-        let mut scan = Scan::new(KeyRange::prefix(RULES), mvcc.revision(), Collect::Rows(usize::MAX));
-        while !scan.done {
-            mvcc.step_scan(&mut scan, usize::MAX);
-        }
-
         let mut limits = Limits::default();
-        for at in scan.hits.rows {
-            let row = mvcc.value(buffer, at).map_err(Error::from_mvcc)?;
+        for row in rows::under(mvcc, buffer, RULES) {
+            let row = row?;
             // The error can be dropped: `put_rule` records an invalid limit in `ignored`, from where it is reported.
             let _ = limits.put_rule(KeyValueRef::decode(&row)?, |_| false);
         }

@@ -12,7 +12,10 @@ pub use admission::Inadmissible;
 pub use older_go::past_reads;
 pub use open::{Options, is_legacy};
 
-use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, limits::Limits, rows, version};
+use crate::{
+    Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, limits::Limits, moves::Moves, rows,
+    version,
+};
 use backend::{Batch, Bucket, Buffer, ReadTx, View, meta};
 use bytes::Bytes;
 use units::{Index, Term};
@@ -25,6 +28,7 @@ pub struct State {
     alarms: Alarms,
     auth: Auth,
     limits: Limits,
+    moves: Moves,
     storage_version: Option<Version>,
     options: Options,
     /// The consistent index: the last entry whose effects are in the buffer or the backend. Never decreases.
@@ -158,6 +162,11 @@ impl State {
 
     pub fn auth(&self) -> &Auth {
         &self.auth
+    }
+
+    #[inline]
+    pub fn moves(&self) -> &Moves {
+        &self.moves
     }
 
     pub fn options(&self) -> &Options {

@@ -3,7 +3,7 @@
 use crate::Reject;
 use call::code;
 
-/// The gRPC code and message of a rejection. The messages are etcd's, except where etcd crashes instead.
+/// The gRPC code and message of a rejection. The messages are etcd's, except where etcd crashes instead, and for moves.
 pub fn status(reject: &Reject) -> (u8, &'static str) {
     match reject {
         Reject::Compacted => (code::OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted"),
@@ -26,6 +26,9 @@ pub fn status(reject: &Reject) -> (u8, &'static str) {
             (code::FAILED_PRECONDITION, "etcdserver: too many learner members in cluster")
         }
         Reject::Auth(refusal) => refusal.status(),
+        // Clients take the second code for proof that nothing was written.
+        Reject::Moved { is_applied: true, .. } => (code::UNAVAILABLE, "etcdserver: prefix moved"),
+        Reject::Moved { is_applied: false, .. } => (code::FAILED_PRECONDITION, "etcdserver: prefix moved"),
         Reject::UnknownAlarmAction => (code::INVALID_ARGUMENT, "etcdserver: unknown alarm action"),
     }
 }

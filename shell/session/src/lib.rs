@@ -4,6 +4,7 @@
 //! under [`block_on`]. [`Shell`] writes further commands that connect as the caller did.
 
 mod advertised;
+pub mod confirm;
 mod discovery;
 mod flags;
 mod hints;
@@ -16,7 +17,7 @@ mod session;
 mod shell;
 mod signals;
 
-pub use self::session::{Session, WATCH_END, WATCH_KEY, load_tls, refuse_secrets, variable, without_logins};
+pub use self::session::{Session, WATCH_END, WATCH_KEY, refuse_secrets, variable, without_logins};
 pub use advertised::check_advertised;
 pub use flags::{GLOBAL, options};
 pub use runtime::{block_on, block_on_logged};

@@ -98,6 +98,15 @@ impl Session {
         Client::connect(self.config.clone()).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
+    /// Returns the configuration for a second cluster, whose TLS files and login have flags that begin with `dest-`.
+    ///
+    /// # Errors
+    /// A file cannot be used, or a password cannot be read.
+    pub fn destination(&self, flags: &Flags, endpoints: Vec<String>) -> Result<Config, Failure> {
+        let login = password_login(flags, "dest-", "Destination Password: ")?;
+        Ok(Config { endpoints, login, tls: load_tls(flags, "dest-", false)?, ..self.config.clone() })
+    }
+
     #[must_use]
     pub fn has_secret(&self) -> bool {
         !self.secret_file.is_empty()
@@ -285,10 +294,7 @@ fn refuse_empty(flags: &Flags) -> Result<(), Failure> {
 }
 
 /// Loads the TLS configuration from the flags whose names begin with `prefix`. Returns `None` if no flag enables TLS.
-///
-/// # Errors
-/// A file cannot be used.
-pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Option<Tls>, Failure> {
+fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Option<Tls>, Failure> {
     let file = |name: &str| {
         let path = flags.string(&format!("{prefix}{name}"));
         (!path.is_empty()).then(|| PathBuf::from(path))
@@ -298,16 +304,19 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     let authorities = file("cacert");
 
     let has_pair = certificate.is_some() || key.is_some();
-    let identity = if prefix.is_empty() { identity(flags)? } else { None };
+    let identity = identity(flags, prefix)?;
     if has_pair && identity.is_some() {
-        return Err(Failure::new(exit::BAD_ARGS, "give either --secret-file, or --cert and --key"));
+        return Err(Failure::new(
+            exit::BAD_ARGS,
+            format!("give either --{prefix}secret-file, or --{prefix}cert and --{prefix}key"),
+        ));
     }
 
-    // Only the discovered endpoints are verified against the discovery domain. The destination of `make-mirror`, whose
-    // flags have the prefix `dest-`, is not.
+    // Only the discovered endpoints are verified against the discovery domain. A second cluster, whose flags have
+    // the prefix `dest-`, is not.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
     let given = has_pair || authorities.is_some() || identity.is_some() || server_name.is_some();
-    if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {
+    if !given && text(flags, prefix, "insecure-transport") != "false" && !trust_anybody {
         return Ok(None);
     }
 
@@ -325,25 +334,33 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
 }
 
 /// The certificate names `root`, unless the caller logs in.
-fn identity(flags: &Flags) -> Result<Option<Arc<Identity>>, Failure> {
-    let path = flags.string(SECRET_FILE);
+fn identity(flags: &Flags, prefix: &str) -> Result<Option<Arc<Identity>>, Failure> {
+    let path = text(flags, prefix, SECRET_FILE);
     if path.is_empty() {
         return Ok(None);
     }
 
     let keyring = Keyring::open(path.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
-    let logs_in = ["user", "auth-jwt-token"].iter().any(|name| !flags.string(name).is_empty());
+    let logs_in = ["user", "auth-jwt-token"].iter().any(|name| !text(flags, prefix, name).is_empty());
     let user = (!logs_in).then(|| state::auth::ROOT.to_owned());
     Ok(Some(Identity::new(keyring, Port::Client, Usage::Client { user })))
 }
 
+/// The value of a flag whose name begins with `prefix`. It is empty if the command has no such flag.
+fn text(flags: &Flags, prefix: &str, name: &str) -> String {
+    flags.lookup(&format!("{prefix}{name}")).map(|flag| flags.text(flag.name)).unwrap_or_default()
+}
+
 fn login(flags: &Flags) -> Result<Login, Failure> {
-    let user = flags.string("user");
-    let password = flags.string("password");
-    let token = flags.string("auth-jwt-token");
-    if !token.is_empty() {
-        return Ok(Login::Token(token.to_owned()));
+    match flags.string("auth-jwt-token") {
+        "" => password_login(flags, "", "Password: "),
+        token => Ok(Login::Token(token.to_owned())),
     }
+}
+
+fn password_login(flags: &Flags, prefix: &str, question: &str) -> Result<Login, Failure> {
+    let user = flags.string(&format!("{prefix}user"));
+    let password = flags.string(&format!("{prefix}password"));
     if user.is_empty() {
         return Ok(Login::Anonymous);
     }
@@ -351,7 +368,7 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
     // Beside `--password`, a colon belongs to the name, as in Go's etcdctl.
     let (user, password) = match (password, user.split_once(':')) {
         ("", Some((user, password))) => (user, password.to_owned()),
-        ("", None) => (user, prompt::password("Password: ").map_err(exit::with(exit::ERROR))?),
+        ("", None) => (user, prompt::password(question).map_err(exit::with(exit::ERROR))?),
         (password, _) => (user, password.to_owned()),
     };
     Ok(Login::Password { user: user.to_owned(), password })

@@ -57,6 +57,7 @@ const CHECKS: &[Check] = &[
     space::compaction,
     limits::fullness,
     limits::rules,
+    limits::moves,
     memory::waits,
     memory::evictions,
     memory::refusals,

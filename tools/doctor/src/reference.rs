@@ -311,6 +311,11 @@ const SECTIONS: &[Section] = &[
                 "[Migrate](../migrate.md) or [upgrade](../upgrade.md) that member.",
             ),
             finding(
+                "move-unfinished",
+                "The move of a prefix to or from this cluster is running, was interrupted, or waits for `--finish`. This is critical if it has stopped in the middle of its switch.",
+                "[Resume, abort or finish the move](../grow.md#if-a-move-is-interrupted).",
+            ),
+            finding(
                 "compaction-refused",
                 "A client's compaction was refused, because its user lacks the role `root`. This is only a note if the members compact by themselves.",
                 "[Decide who compacts](../share.md#decide-who-compacts).",

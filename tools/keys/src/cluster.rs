@@ -5,8 +5,11 @@ use std::time::Duration;
 use client::{CallOptions, Client, Config, EtcdError, method};
 use proto::{
     etcdserverpb::{
-        LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, StatusResponse, TxnRequest,
-        TxnResponse,
+        Compare, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, RequestOp, StatusRequest,
+        StatusResponse, TxnRequest, TxnResponse,
+        compare::{CompareResult, TargetUnion},
+        request_op::Request,
+        response_op::Response,
     },
     mvccpb::KeyValue,
 };
@@ -53,6 +56,31 @@ impl Cluster {
             error if error.is(EtcdError::FutureRevision) => Error::FutureRevision(revision),
             error => error.into(),
         })
+    }
+
+    /// Reads ranges at one revision, as `quorate move` does, so that no rule of a move refuses them.
+    ///
+    /// # Errors
+    /// The call fails.
+    pub async fn ranges_for_move(&self, requests: Vec<RangeRequest>) -> Result<Vec<RangeResponse>, Error> {
+        if requests.is_empty() {
+            return Ok(Vec::new());
+        }
+        let always = Compare {
+            key: messages::moves::RULES.into(),
+            result: CompareResult::Greater.into(),
+            target_union: Some(TargetUnion::Version(-1)),
+            ..Compare::default()
+        };
+        let success =
+            requests.into_iter().map(|it| RequestOp { request: Some(Request::RequestRange(it)) }).collect();
+        let done = self.txn(TxnRequest { compare: vec![always], success, failure: Vec::new() }).await?;
+
+        let ranges = done.responses.into_iter().map(|it| match it.response {
+            Some(Response::ResponseRange(range)) => Ok(range),
+            _ => Err(client::Error::UnexpectedEof.into()),
+        });
+        ranges.collect()
     }
 
     /// Reads a key at `revision`, or now if that is 0. Also returns the revision that was read.

@@ -20,6 +20,7 @@ mod list;
 mod pages;
 mod progress;
 pub mod revival;
+mod room;
 mod show;
 pub mod undo;
 pub mod usage;
@@ -35,6 +36,7 @@ pub use history::{Change, ChangeKind, Extent, History, history, versions};
 pub use list::{Entry, ListOptions, Listing, folder_of, list, near_end};
 pub use pages::{Pages, count_keys};
 pub use progress::OnProgress;
+pub use room::Room;
 pub use show::{Stored, Version, mod_revision, show, stored};
 pub use value::{Reveal, Value};
 

@@ -1,7 +1,10 @@
 //! Reads a span of keys at one revision, in pages of bounded size.
 
 use proto::keys::KeyRange;
-use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
+use proto::{
+    etcdserverpb::{RangeRequest, RangeResponse},
+    mvccpb::KeyValue,
+};
 
 use crate::{
     cluster::Cluster,
@@ -20,6 +23,7 @@ pub struct Pages<'a> {
     cluster: &'a Cluster,
     windows: Windows,
     is_keys_only: bool,
+    is_for_move: bool,
     /// The number of keys that are expected to fit in the next page.
     fitting: usize,
     /// If it begins as 0, the first page sets it to the current revision.
@@ -32,11 +36,33 @@ impl<'a> Pages<'a> {
     #[must_use]
     pub fn with_values(cluster: &'a Cluster, span: KeyRange, revision: i64) -> Pages<'a> {
         let windows = Windows::new(span);
-        Pages { cluster, windows, is_keys_only: false, fitting: PAGE_KEYS_FIRST, revision, total: None }
+        Pages {
+            cluster,
+            windows,
+            is_keys_only: false,
+            is_for_move: false,
+            fitting: PAGE_KEYS_FIRST,
+            revision,
+            total: None,
+        }
     }
 
     pub(crate) fn keys_only(cluster: &'a Cluster, span: KeyRange, revision: i64) -> Pages<'a> {
         Pages { is_keys_only: true, ..Pages::with_values(cluster, span, revision) }
+    }
+
+    /// Reads each page at the revision that is then current, and also where a move has closed the keys.
+    #[must_use]
+    pub fn for_move(cluster: &'a Cluster, span: KeyRange, is_keys_only: bool) -> Pages<'a> {
+        Pages { is_keys_only, is_for_move: true, ..Pages::with_values(cluster, span, 0) }
+    }
+
+    async fn read(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        if !self.is_for_move {
+            return self.cluster.range(request).await;
+        }
+        let mut pages = self.cluster.ranges_for_move(vec![RangeRequest { revision: 0, ..request }]).await?;
+        pages.pop().ok_or(client::Error::UnexpectedEof.into())
     }
 
     /// Returns up to `limit` keys, and none only at the end.
@@ -51,7 +77,7 @@ impl<'a> Pages<'a> {
                 keys_only: self.is_keys_only,
                 ..request(&window, self.revision)
             };
-            let page = match self.cluster.range(request).await {
+            let page = match self.read(request).await {
                 Err(Error::Client(error)) if error.is_too_large() && limit > 1 => {
                     self.fitting = limit.div_ceil(8);
                     continue;

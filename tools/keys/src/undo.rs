@@ -8,14 +8,13 @@
 //! - A write takes effect only if its key still has the mod revision that was compared. So a transaction can be sent
 //!   again after a lost response, and an interrupted run can be repeated.
 //! - A key never loses its lease. If the lease has ended, the key is not written.
-//! - The rules of limits are never written, and nothing is if a limit is known to lack room.
+//! - The rules of limits and moves are never written, and nothing is if a limit is known to lack room.
 
 mod apply;
 mod comparison;
 mod order;
 mod plan;
 mod request;
-mod room;
 mod rows;
 mod warnings;
 mod write;

@@ -4,10 +4,11 @@ use std::{collections::HashMap, time::Duration};
 
 use client::{Client, Config};
 use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Report, Size, Use, is_recent};
+use messages::moves::{Stage, Unfinished};
 use notation::si_size;
 use serde::Serialize;
 use session::reports::{Reports, Unseen};
-use terminal::{Raw, counted, grouped, line, name};
+use terminal::{Raw, argument, counted, grouped, line, name};
 
 use crate::{ROUTE, best, raw};
 
@@ -21,6 +22,8 @@ pub struct Listing {
     pub limits: Vec<Limit>,
     /// The number of less full prefixes that `limits` leaves out.
     pub omitted: usize,
+    /// Their prefixes are Go string literals. Each also has a warning.
+    pub moves: Vec<Unfinished>,
     /// Escaped for a terminal.
     pub warnings: Vec<String>,
 }
@@ -137,9 +140,31 @@ impl Listing {
         Listing {
             limits: counted.into_iter().chain(others).collect(),
             omitted: report.omitted,
-            warnings: ignored.chain(crate::warnings::of_members(&answers, &unseen)).collect(),
+            moves: report.moves.clone(),
+            warnings: report
+                .moves
+                .iter()
+                .map(unfinished)
+                .chain(ignored)
+                .chain(crate::warnings::of_members(&answers, &unseen))
+                .collect(),
             members: answers.iter().map(|(member, _)| member.clone()).collect(),
             unseen,
         }
+    }
+}
+
+/// Says how far a move has come, and which command comes next.
+fn unfinished(Unfinished { prefix, stage, endpoints }: &Unfinished) -> String {
+    let (command, other) = (format!("quorate move {}", argument(raw(prefix))), line(endpoints));
+    let (prefix, resume) =
+        (name(raw(prefix)), format!("Unless it is running, run \"{command}\" again, or add --abort."));
+    match stage {
+        Stage::Arriving => format!(
+            "{prefix} is being moved here from {other}, and is not served yet. At that cluster: {resume}"
+        ),
+        Stage::Copying => format!("{prefix} is being copied to {other}. {resume}"),
+        Stage::Fenced => format!("{prefix} is being switched to {other}, and may be unavailable. {resume}"),
+        _ => format!("{prefix} has moved to {other}. To delete its keys here, run \"{command} --finish\"."),
     }
 }

@@ -12,11 +12,11 @@ use cobra::{
 };
 use follow::flags::{WAL_DIR, WORK_DIR};
 use session::Session;
+use session::confirm::Confirmation;
 
 use crate::{
     first_host, join,
     options::{Mode, Options, check_mode},
-    prompt::Confirmation,
     settings, unattended,
 };
 

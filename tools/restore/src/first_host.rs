@@ -10,16 +10,13 @@ use cobra::exit::refused;
 use cobra::exit::{Failure, Outcome, bad_args, write_line};
 use follow::Interrupt;
 use messages::log::Survivor;
+use session::confirm::{Confirmation, confirm};
 use session::{Session, Shell};
 use terminal::argument;
 use tokio::runtime::Handle;
 use units::MemberId;
 
-use crate::{
-    options::Options,
-    prompt::{Confirmation, confirm},
-    stored,
-};
+use crate::{options::Options, stored};
 
 pub fn run(mut host: Host, options: &Options<'_>, session: &Session, interrupt: &Interrupt) -> Outcome {
     let runtime = Handle::current();

@@ -25,15 +25,12 @@ use membership::{Connection, Replacement};
 use messages::log::{self, Survivor};
 use proto::etcdserverpb as pb;
 use session::Session;
+use session::confirm::{Confirmation, confirm};
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 use units::{MemberId, Term};
 
-use crate::{
-    options::Options,
-    prompt::{Confirmation, confirm},
-    stored,
-};
+use crate::{options::Options, stored};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A download fails after this long without progress.

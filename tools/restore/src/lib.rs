@@ -10,7 +10,6 @@ mod hosts;
 mod join;
 mod options;
 mod planner;
-mod prompt;
 mod seed;
 mod settings;
 mod stored;

@@ -14,9 +14,8 @@ use cobra::{
     flag::Flags,
 };
 use follow::flags::WorkDir;
+use session::confirm::Confirmation;
 use terminal::argument;
-
-use crate::prompt::Confirmation;
 
 /// The flags that only a continuous backup can use.
 const BACKUP_FLAGS: [&str; 7] = [

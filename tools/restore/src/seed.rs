@@ -9,12 +9,12 @@ use cobra::{
 };
 use follow::Interrupt;
 use notation::Url;
+use session::confirm::Confirmation;
 
 use crate::{
     hosts::ListedHost,
     options::{Mode, Options, ReadOptions},
     planner::{Directory, Host},
-    prompt::Confirmation,
     unattended::{self, Condition},
 };
 

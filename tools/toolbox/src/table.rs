@@ -31,6 +31,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::client(KEYS, &keys::commands::history::COMMAND, keys::commands::history::run),
         Tool::client(KEYS, &keys::commands::undo::COMMAND, keys::commands::undo::run),
         Tool::client(KEYS, &limit::COMMAND, limit::run),
+        Tool::client(KEYS, &mover::COMMAND, mover::run),
         Tool::client(MANAGE, &membership::MEMBER, membership::run),
         Tool::standalone(MANAGE, &secret::COMMAND, secret::run),
         Tool::client(RECOVER, &backup::COMMAND, |run, _| backup::run(run, restore::seed)),

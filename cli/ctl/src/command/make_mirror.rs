@@ -1,12 +1,12 @@
-//! `make-mirror`: copies keys to another cluster, then follows their changes. It skips the rules of limits, because
-//! each cluster has its own.
+//! `make-mirror`: copies keys to another cluster, then follows their changes. It skips the rules of limits and moves,
+//! because each cluster has its own.
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use client::watch::{Notification, Watcher};
-use client::{CallOptions, Client, Config, Error, Login, method, prefix_range_end};
-use messages::limits::RULES;
+use client::{CallOptions, Client, Error, method, prefix_range_end};
+use messages::is_rule;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
 use proto::mvccpb::event::EventType;
@@ -16,8 +16,7 @@ use super::text;
 use crate::cli::Invocation;
 use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use cobra::flag::Flags;
-use session::prompt;
-use session::{Session, load_tls};
+use session::Session;
 
 /// Keys per range request during the initial copy.
 const PAGE_KEYS: i64 = 1000;
@@ -34,11 +33,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         return Err(bad_args("make-mirror takes one destination argument"));
     };
     let destination = session::without_logins(&text(destination));
-    let login = login(&run.flags)?;
 
     let session = Session::open(run)?;
-    let tls = load_tls(&run.flags, "dest-", false)?;
-    let config = Config { endpoints: vec![destination], login, tls, ..session.config.clone() };
+    let config = session.destination(&run.flags, vec![destination])?;
     let to = Client::connect(config).await.map_err(exit::with(exit::BAD_CONNECTION))?;
     let from = session.client().await?;
 
@@ -48,21 +45,6 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         outcome = report(&mirror.copied) => return outcome,
     };
     Err(Failure::new(exit::ERROR, error))
-}
-
-fn login(flags: &Flags) -> Result<Login, Failure> {
-    let user = flags.string("dest-user");
-    let password = flags.string("dest-password");
-    if user.is_empty() {
-        return Ok(Login::Anonymous);
-    }
-
-    let (user, password) = match (password, user.split_once(':')) {
-        ("", Some((user, password))) => (user, password.to_owned()),
-        ("", None) => (user, prompt::password("Destination Password: ").map_err(exit::with(exit::ERROR))?),
-        (password, _) => (user, password.to_owned()),
-    };
-    Ok(Login::Password { user: user.to_owned(), password })
 }
 
 /// Prints the number of copied changes every `REPORT_INTERVAL`.
@@ -236,9 +218,9 @@ impl Mirror {
         self.to.call(&method::TXN, CallOptions::default(), request).await.map(drop)
     }
 
-    /// True if `key` is a rule of a limit in the source, or would be one in the destination.
+    /// True if `key` is a rule of a limit or a move in the source, or would be one in the destination.
     fn is_rule(&self, key: &[u8]) -> bool {
-        key.starts_with(RULES) || self.renamed(key).starts_with(RULES)
+        is_rule(key) || is_rule(&self.renamed(key))
     }
 
     fn range(&self) -> (Vec<u8>, Vec<u8>) {
@@ -264,6 +246,7 @@ impl Mirror {
 mod tests {
     use super::*;
     use crate::cli::table::ROOT;
+    use client::Config;
     use cobra::parse::parse;
 
     async fn mirror(line: &str) -> Result<Mirror, Failure> {

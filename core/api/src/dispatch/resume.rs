@@ -164,7 +164,7 @@ impl Services {
             }
             (Continuation::Downgrade(_), Ok(_)) => downgrade::respond(requester.client(), env),
             (next, Ok(_)) => unreachable!("{next:?} does not expect this result"),
-            (next, Err(reject)) => self.fail(requester, reason, &next, &status::of_reject(&reject), env),
+            (next, Err(reject)) => self.fail(requester, reason, &next, &env.status_of(&reject), env),
         }
     }
 

@@ -24,7 +24,7 @@ use state::{
 
 impl Env<'_> {
     /// Makes the checks that come before a proposal, on the first try as on a retry. `write` is the decoded `payload` if
-    /// that changes keys. It may be left out unless a size limit concerns it, or it reads a past revision.
+    /// that changes keys. It may be left out unless a limit or a move concerns it, or it reads a past revision.
     #[inline(always)]
     pub(super) fn check_proposal(
         &self,
@@ -35,10 +35,10 @@ impl Env<'_> {
         if self.needs_foresight(caller, payload, write) {
             self.foresee(caller, payload)?;
         }
-        match write.filter(|write| self.concerns_limits(*write)) {
-            Some(write) => self.member.state().check_write(caller, write).map_err(status::of_auth),
-            None => Ok(()),
-        }
+        let state = self.member.state();
+        let Some(write) = write.filter(|write| state.concerns_rules(*write)) else { return Ok(()) };
+        state.check_write(caller, write).map_err(status::of_auth)?;
+        state.moves().check_write(state.leases(), write).map_err(|reject| self.status_of(&reject))
     }
 
     #[inline]
@@ -112,7 +112,7 @@ impl Env<'_> {
         let write = Write::of_command(&command);
         self.check_proposal(&caller, payload, write)?;
 
-        match write.filter(|write| self.concerns_limits(*write)) {
+        match write.filter(|write| self.member.state().concerns_rules(*write)) {
             Some(write) => self.admit(&caller, payload, write),
             None => Ok(Admission::Proposed { request_id: self.queue_proposal(&caller, payload)? }),
         }

@@ -1,5 +1,5 @@
 //! Proposes the writes that involve size limits on key prefixes: any write in a cluster that has such limits, and a
-//! write that sets or removes a limit.
+//! write that sets or removes a limit. The writes that involve moves take the same path.
 //!
 //! Permissions are checked first, so that a caller who may not write a prefix learns nothing about it, and cannot
 //! reserve any of its space. [`crate::room`] then decides whether the write is proposed, delayed or refused.
@@ -35,17 +35,11 @@ impl Env<'_> {
         payload: Payload<'_>,
         write: Write<'_>,
     ) -> Result<(), Status> {
-        if self.concerns_limits(write) {
+        if self.member.state().concerns_rules(write) {
             self.propose_limited(call, payload, write)
         } else {
             self.propose(call, payload)
         }
-    }
-
-    #[inline]
-    pub(super) fn concerns_limits(&self, write: Write<'_>) -> bool {
-        let limits = self.member.state().limits();
-        !limits.is_empty() || limits.may_change_rules(write)
     }
 
     fn propose_limited(&mut self, call: &Call, payload: Payload<'_>, write: Write<'_>) -> Result<(), Status> {

@@ -10,7 +10,7 @@ use crate::{
     env::Env,
     headers,
     holders::Lasting,
-    peer::leases::{FURTHER_MAX, Renewals, Renewed},
+    peer::leases::{FURTHER_MAX, Renewals, Renewed, TTL_MOVED},
     status,
     waits::WaitFor,
 };
@@ -194,6 +194,11 @@ impl Stream {
     }
 
     pub fn on_renewed_by_leader(&mut self, renewed: &Renewed, env: &mut Env<'_>) {
+        // This member has yet to apply the rule of a move. Once it has, it refuses the renewal with the reason.
+        if renewed.ttl == TTL_MOVED {
+            return env.wait_for_read_index(self.id, LeaseStep::Renew, env.server_deadline());
+        }
+
         let header = self.oldest.header;
         // The responses to all renewals of the forwarded batch use the same header. `respond` clears `oldest.header`, so set
         // it again for each response.
@@ -257,6 +262,7 @@ impl Stream {
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
                 Renewal::NotPrimary => self.forward(lease, env),
                 Renewal::Expired => return Ok(StreamState::AwaitsRevocation),
+                Renewal::Refused(reject) => return Err(env.status_of(&reject)),
                 Renewal::ClearCheckpoint => {
                     let request_id = env.member.clear_checkpoint(lease).map_err(status::of_refused)?;
                     env.wait_for_proposal(request_id, self.id, next, env.server_deadline());

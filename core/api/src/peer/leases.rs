@@ -8,6 +8,10 @@ use proto::etcdserverpb as pb;
 /// below etcd's limit of 64 KiB.
 pub const FURTHER_MAX: usize = 4096;
 
+/// The TTL in [`Renewed`] for a lease whose keys have moved to another cluster. A Go follower passes it on, and its
+/// client takes the lease for expired.
+pub const TTL_MOVED: i64 = -1;
+
 /// The member that forwards a request, and its term at that moment.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Follower {

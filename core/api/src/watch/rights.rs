@@ -1,7 +1,7 @@
-//! Ends a watch stream once one of its watchers has lost the permission to read its keys.
+//! Ends a watch stream once one of its watchers has lost the permission to read its keys, or a move has closed them.
 //!
-//! A stream becomes *stale* when users or roles change, or authentication is enabled. It stays so until the *sweep*, a pass
-//! over all streams that is spread over several turns of the main loop, has checked all its watchers. Meanwhile, the
+//! A stream becomes *stale* when users, roles or moves change, or authentication is enabled. It stays so until the *sweep*, a
+//! pass over all streams that is spread over several turns of the main loop, has checked all its watchers. Meanwhile, the
 //! permission is checked for each delivery on a stale stream. Invariant: no event is sent unless its watcher has been
 //! checked against the current permissions.
 //!
@@ -22,14 +22,18 @@ use std::collections::{BTreeMap, BTreeSet};
 /// streams takes a few milliseconds.
 const VISITS_PER_TURN: usize = 1024;
 
-/// Identifies a version of the permissions: the auth revision, or `None` while authentication is off and every watcher
-/// is permitted.
-type Rules = Option<u64>;
+/// Identifies a version of the permissions and of the moves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Rules {
+    /// The auth revision, or `None` while authentication is off.
+    auth: Option<u64>,
+    moves: i64,
+}
 
 #[inline]
 fn current_rules(env: &Env<'_>) -> Rules {
-    let auth = env.member.state().auth();
-    auth.is_enabled().then(|| auth.revision())
+    let (auth, moves) = (env.member.state().auth(), env.member.state().moves());
+    Rules { auth: auth.is_enabled().then(|| auth.revision()), moves: moves.edition() }
 }
 
 /// The user of one watch stream, and the version of the permissions against which its watchers were last checked.
@@ -57,8 +61,7 @@ impl Rights {
 
     #[inline]
     pub fn is_stale(&self, env: &Env<'_>) -> bool {
-        let rules = current_rules(env);
-        rules.is_some() && rules != self.checked_under
+        current_rules(env) != self.checked_under
     }
 
     /// Records which user the watch stream belongs to, if that is not known yet. This must happen while the stream's token
@@ -137,14 +140,15 @@ impl Stream {
     fn check(&mut self, id: StreamId, first: i64, count_max: usize, env: &mut Env<'_>) -> Checked {
         self.rights.identify(&self.credentials, env);
         let caller = self.rights.caller(env);
-        let auth = env.member.state().auth();
+        let (auth, moves) = (env.member.state().auth(), env.member.state().moves());
 
         let mut watchers = env.member.hub().ranges(id, first);
         let mut count = 0;
-        let is_permitted = watchers.by_ref().take(count_max).all(|(_, range)| {
+        let is_permitted = watchers.by_ref().take(count_max).all(|(watch_id, range)| {
             count += 1;
-            caller
-                .is_some_and(|caller| auth.check(caller, Access::Read, &range.key, range.range_end()).is_ok())
+            let may_read = |caller| auth.check(caller, Access::Read, &range.key, range.range_end()).is_ok();
+            (!auth.is_enabled() || caller.is_some_and(may_read))
+                && moves.check_watcher(watch_id, range).is_ok()
         });
         Checked { is_permitted, count, next: watchers.next().map(|(watch_id, _)| watch_id) }
     }
@@ -190,7 +194,17 @@ impl Watches {
         }
 
         let call = sender.call;
-        self.fail(call, &status::watch_permission_lost(), env);
+        let moves = env.member.state().moves();
+        let moved = env
+            .member
+            .hub()
+            .ranges(id, i64::MIN)
+            .find_map(|(id, range)| moves.check_watcher(id, range).err());
+        let status = match moved {
+            Some(reject) => status::new(status::UNAVAILABLE, &env.status_of(&reject).message),
+            None => status::watch_permission_lost(),
+        };
+        self.fail(call, &status, env);
     }
 
     /// Rechecks the read permissions of the next batch of watch streams and their watchers. Starts over with all streams if
@@ -205,9 +219,7 @@ impl Watches {
 
     #[cold]
     fn sweep_slice(&mut self, rules: Rules, env: &mut Env<'_>) {
-        if rules.is_none() {
-            self.sweep = Sweep::default();
-        } else if !self.sweep.is_running() {
+        if !self.sweep.is_running() {
             self.sweep.rules = rules;
             self.sweep.left = self.streams.keys().map(|id| (*id, i64::MIN)).collect();
         }

@@ -13,7 +13,7 @@
 use super::Member;
 use crate::{
     Demand,
-    auto_compaction::AutoCompaction,
+    auto_compaction::{AutoCompaction, Policy},
     outputs::{Notice, Outputs},
     reader::ReadJob,
 };
@@ -138,6 +138,11 @@ impl Member {
     /// True if `--auto-compaction-retention` is set.
     pub fn compacts_automatically(&self) -> bool {
         self.compaction.auto.is_some()
+    }
+
+    /// True if the member keeps a number of revisions, so that a raised revision would cost all its history.
+    pub fn compacts_by_revision(&self) -> bool {
+        self.compaction.auto.as_ref().is_some_and(|auto| matches!(auto.policy(), Policy::Revision { .. }))
     }
 
     /// Runs one compaction step if it is due.

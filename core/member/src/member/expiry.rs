@@ -132,6 +132,10 @@ impl Member {
     /// renewal is sure to survive a leader change only once this member's leadership is confirmed; see
     /// [`Member::awaits_confirmation`].
     pub fn renew(&mut self, lease: i64) -> Renewal {
+        if let Err(reject) = self.state.moves().check_renewal(self.state.leases(), lease) {
+            return Renewal::Refused(reject);
+        }
+
         let renewal = self.expiry.deadlines.renew(lease, self.expiry.clock.now());
         if matches!(renewal, Renewal::Renewed { .. }) {
             self.stats.totals.leases_renewed += 1;
@@ -185,6 +189,10 @@ impl Member {
         while self.expiry.may_revoke()
             && let Some(id) = self.expiry.deadlines.take_expired(now)
         {
+            if self.state.moves().freezing_lease(self.state.leases(), id).is_some() {
+                continue;
+            }
+
             count += 1;
             self.expiry.allowance = self.expiry.allowance.map(|left| left - 1);
             let rows = 1 + self.state.leases().get(id).map_or(0, |lease| lease.keys.len());

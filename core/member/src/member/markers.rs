@@ -2,8 +2,8 @@
 //! index. A restart replays only the entries after the marker.
 //!
 //! A snapshot is due after a configured number of entries or bytes. It is also forced when the cluster version drops,
-//! because an older release refuses to replay an entry that names the higher version. The open backend batch is
-//! committed first. Then the log writer saves the `.snap` file and the marker.
+//! because an older release refuses to replay an entry that names the higher version, and after each step of a move. The
+//! open backend batch is committed first. Then the log writer saves the `.snap` file and the marker.
 //!
 //! Once the cluster has had a user or a role, a new member gets a snapshot instead of the whole log. Permission checks differ
 //! between etcd releases, and nothing records with which checks the old entries were applied, so a replay could produce different
@@ -62,6 +62,11 @@ impl Markers {
         self.index
     }
 
+    /// True if a snapshot at `index` or later has been handed to the log writer.
+    pub fn has_written(&self, index: Index) -> bool {
+        index == Index::ZERO || self.index >= index && self.pending.is_none()
+    }
+
     pub fn force(&mut self) {
         self.forced = true;
     }
@@ -107,7 +112,8 @@ impl Member {
     }
 
     /// Makes raft send a snapshot to a member with an empty log, once the cluster has had a user or a role. Old entries may have
-    /// been applied with the permission checks of another etcd release, so a replay could produce different keys.
+    /// been applied with the permission checks of another etcd release, so a replay could produce different keys. So
+    /// could a replay of a move's entries by Go etcd.
     fn prevent_replay(&mut self) {
         let index = self.queue.applied_index;
         if !self.state.auth().was_changed() || self.state.may_have_older_go() {
@@ -115,7 +121,7 @@ impl Member {
         }
 
         // Index 0 has a term only while the log in memory still begins with the first entry.
-        if self.state.auth().was_changed()
+        if (self.state.auth().was_changed() || self.has_moved())
             && index > Index::ZERO
             && self.consensus.node().term_of(Index::ZERO).is_some()
         {
@@ -127,12 +133,14 @@ impl Member {
     /// The index up to which a lagging follower must not replay entries from the WAL, because it might apply them with
     /// other permission checks than the cluster did. From cluster version 3.7 on, all members have the same checks.
     pub(super) fn replay_floor(&self) -> Index {
+        // A move ends only when all members are past its entries, so only a new member could lack them.
+        let after_moves = Index(self.has_moved().into());
         if !self.state.auth().was_changed() {
-            return Index::ZERO;
+            return after_moves;
         }
         // Both indexes mark where the current permission checks began to apply. `unsettled_at` is lost in a restart,
         // whereas `seen_at` is stored on disk.
-        self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at)
+        self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at).max(after_moves)
     }
 
     /// Trims the in-memory log and starts a disk snapshot, if either is due.
@@ -153,8 +161,8 @@ impl Member {
 
         // A snapshot that was forced by a lower cluster version waits until the WAL replay at startup has finished. The
         // snapshot must cover the replayed entries too, because they may name the higher version.
-        let forced =
-            self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
+        let is_wanted = self.markers.forced || self.markers.index < self.moves.index;
+        let forced = is_wanted && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.since(self.markers.index) > self.settings.snapshot_entries
             || bytes.saturating_sub(self.markers.bytes) > bytes_max;
         let is_blocked = self.markers.held_at.is_some() || self.markers.pending.is_some();

@@ -292,6 +292,7 @@ impl Member {
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
 
         self.restart_compaction(out);
+        self.follow_moves();
         self.space.follow();
         self.hub.fall_behind(old_revision);
 

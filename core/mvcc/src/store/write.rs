@@ -130,6 +130,13 @@ impl Mvcc {
 }
 
 impl Write<'_> {
+    /// Raises the store's revision to `revision`, unless it is higher. A put must follow, because a start takes the
+    /// revision from the last row.
+    pub fn raise(&mut self, revision: i64) {
+        assert!(!self.changed(), "all changes of a write share their revision");
+        self.mvcc.current = self.mvcc.current.max(revision);
+    }
+
     /// Puts a key at the next sub-revision. To get its previous state, call `find` first.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) {
         self.puts += 1;

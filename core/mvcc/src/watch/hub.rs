@@ -416,10 +416,17 @@ impl Hub {
 
         for key in keys {
             let Watcher { stream, watch_id, .. } = self.watchers[&key];
-            self.streams.get_mut(&stream).and_then(|stream| stream.watchers.remove(&watch_id));
-            self.drop_watcher(key);
-            self.out.push(Delivery::Compacted { stream, watch_id, compact_revision: revision });
+            self.cancel_as_compacted(stream, watch_id, revision);
         }
+    }
+
+    /// Removes a watcher, and tells its client that the history before `compact_revision` is gone.
+    pub fn cancel_as_compacted(&mut self, stream: StreamId, watch_id: i64, compact_revision: i64) {
+        let Some(key) = self.streams.get_mut(&stream).and_then(|it| it.watchers.remove(&watch_id)) else {
+            return;
+        };
+        self.drop_watcher(key);
+        self.out.push(Delivery::Compacted { stream, watch_id, compact_revision });
     }
 
     fn drop_watcher(&mut self, key: usize) {

@@ -33,6 +33,7 @@ pub static ROUTES: &[Route] = &[
     route("GET", messages::top::PATH, CLIENT, Role::Root, load::top).uncached(),
     // Any logged-in user passes here. The handler checks further permissions, which depend on the query parameters.
     route("GET", messages::limits::PATH, CLIENT, Role::User, load::limits).uncached(),
+    route("GET", messages::moves::PATH, CLIENT, Role::Root, load::moves).uncached(),
     route("GET", messages::usage::PATH, CLIENT, Role::Root, load::usage).uncached(),
     route("POST", messages::keep::PATH, CLIENT, Role::Root, operator::keep),
     route("POST", messages::stoppable::PATH, CLIENT, Role::Root, operator::stoppable),

@@ -32,14 +32,20 @@ pub(super) fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
 }
 
 impl KvStore {
-    pub(crate) fn txn(&mut self, request: TxnRequest, range_keys_max: usize) -> Result<Reply, Failure> {
+    /// If the compares hold, the store's revision first rises to `raised`. The success branch must then begin with a put.
+    pub(crate) fn txn(
+        &mut self,
+        request: TxnRequest,
+        raised: Option<i64>,
+        range_keys_max: usize,
+    ) -> Result<Reply, Failure> {
         let compacted = self.mvcc.compact_revision();
         // `left` is the number of keys that the transaction's ranges may still visit during the apply. It must start above
         // 0, because 0 means that a range was too long and is read after the apply.
         let mut left = range_keys_max.max(1);
 
         let mut write = self.mvcc.write(&mut self.buffer);
-        let done = run(&mut write, &mut self.leases, compacted, request, &mut left);
+        let done = run(&mut write, &mut self.leases, compacted, request, raised, &mut left);
         let changed = write.changed();
         write.end();
         assert!(!changed || !matches!(done, Err(Failure::Reject(_))), "a refused transaction wrote");
@@ -59,6 +65,7 @@ fn run(
     leases: &mut Leases,
     compacted: i64,
     request: TxnRequest,
+    raised: Option<i64>,
     keys_left: &mut usize,
 ) -> Result<Draft, Failure> {
     let mut path = Vec::with_capacity(1);
@@ -67,6 +74,9 @@ fn run(
     let checks = Checks { write, leases, compacted };
     checks.branch(&request, &mut path.iter().copied())?;
     write.count();
+    if let Some(revision) = raised.filter(|_| path[0]) {
+        write.raise(revision);
+    }
 
     let mut draft = execute(write, leases, request, &mut path.iter().copied(), keys_left)?;
     draft.revision = write.revision();

@@ -49,6 +49,8 @@ pub enum Renewal {
     Expired,
     /// The checkpointed TTL must first be cleared by proposing a checkpoint of 0. Retry afterwards.
     ClearCheckpoint,
+    /// A move has closed the prefix of the lease's keys.
+    Refused(crate::Reject),
 }
 
 /// Lease checkpoints to propose, as pairs of lease ID and remaining TTL in seconds.
@@ -177,6 +179,13 @@ impl Deadlines {
             // The lease keeps its old time in the expiry queue `by_time`. When that time comes, `find_expired` sees that the
             // lease is still alive and requeues it.
             deadline.at = deadline.at.max(now.saturating_add(ms(deadline.ttl)));
+        }
+    }
+
+    /// Gives a lease its full TTL from `now`, even if it has expired. No revocation of it may be in flight.
+    pub fn restart(&mut self, id: i64, now: Time) {
+        if let Some(deadline) = self.by_id.get(&id) {
+            self.move_end(id, deadline.at.max(now.saturating_add(ms(deadline.ttl))));
         }
     }
 

@@ -39,7 +39,7 @@ impl<'a> Write<'a> {
     }
 
     /// Yields the writes in each of the two branches of a transaction.
-    fn branches(txn: &'a TxnRequest) -> [impl Iterator<Item = Write<'a>>; 2] {
+    pub(crate) fn branches(txn: &'a TxnRequest) -> [impl Iterator<Item = Write<'a>>; 2] {
         [&txn.success, &txn.failure].map(|ops| ops.iter().filter_map(|op| Write::of(op.request.as_ref()?)))
     }
 }
@@ -90,7 +90,7 @@ impl Limits {
     pub fn may_change_rules(&self, write: Write<'_>) -> bool {
         match write {
             Write::Put(put) => put.key.starts_with(RULES),
-            Write::Delete(delete) => !self.is_empty() && covers_rules(delete),
+            Write::Delete(delete) => !self.is_empty() && covers(delete, RULES),
             Write::Txn(txn) => self.txn_may_change_rules(txn),
         }
     }
@@ -178,7 +178,8 @@ impl Limits {
     }
 }
 
-fn covers_rules(delete: &DeleteRangeRequest) -> bool {
+/// True if a delete may remove a key under `prefix`.
+pub fn covers(delete: &DeleteRangeRequest, prefix: &[u8]) -> bool {
     let range = KeyRange::new(delete.key.clone(), delete.range_end.clone());
-    range.key.starts_with(RULES) || range.contains(RULES)
+    range.key.starts_with(prefix) || range.contains(prefix)
 }

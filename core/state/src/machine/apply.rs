@@ -1,7 +1,7 @@
 //! Applies one committed entry: runs the common checks and dispatches the command.
 //!
 //! The first check is whether the entry is *fresh* (after the consistent index) or a replay. Then come alarms (CORRUPT
-//! before NOSPACE), permissions, the command's own checks, and the quota. An entry over the quota is applied anyway,
+//! before NOSPACE), permissions, frozen prefixes, the command's own checks, and the quota. An entry over the quota is applied anyway,
 //! and only its response is an error. Otherwise members whose files differ in size would diverge.
 
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
     header::header,
     lease,
     member::{Change, Downgrade},
+    moves::{self, Scope},
     space,
 };
 use proto::{
@@ -99,6 +100,7 @@ impl State {
             self.index = index;
             self.term = entry.raft_term();
             self.limits.observe(&self.store.mvcc);
+            self.moves.observe(&self.store.mvcc);
         }
 
         let Outcome { op, result, effect, lease } = outcome;
@@ -151,13 +153,43 @@ impl State {
                     }
                 }
 
-                match self.refusal(&caller, &command, context) {
+                match self.refusal(&caller, &command, context).or_else(|| self.closed(&command)) {
+                    // A write to a prefix that has left is applied, because Go members do that.
+                    late @ (None | Some(Reject::Moved { is_applied: true, .. })) => {
+                        let mut outcome = self.execute(index, &caller, command, context)?;
+                        if let Some(reject) = late {
+                            self.withhold_reply(&mut outcome, reject);
+                        }
+                        outcome
+                    }
                     Some(reject) => Outcome::refused(reject),
-                    None => self.execute(index, &caller, command, context)?,
                 }
             }
         };
         Ok((id, Outcome { op, ..outcome }))
+    }
+
+    /// The rejection, if a move has closed a prefix that the command touches.
+    #[inline]
+    fn closed(&self, command: &Command<'_>) -> Option<Reject> {
+        if self.moves.is_empty() {
+            return None;
+        }
+        let by = |scope, is_applied| {
+            let id = self.moves.refusing_command(&self.store.leases, command, scope)?;
+            Some(Reject::Moved { id, is_applied })
+        };
+        by(Scope::Frozen, false).or_else(|| by(Scope::Closed, true))
+    }
+
+    /// Replaces the result of an applied command by an error.
+    fn withhold_reply(&mut self, outcome: &mut Outcome, reject: Reject) {
+        // The range reads that a transaction has left for after the apply never run. Release the revision that they have
+        // pinned against compaction.
+        if let Ok(Reply::Deferred(deferred)) = &outcome.result {
+            self.discard_deferred(deferred);
+        }
+        outcome.result = Err(reject);
     }
 
     /// The rejection, if an alarm forbids the command or the caller lacks permission.
@@ -243,7 +275,8 @@ impl State {
             }
             Command::Txn(request) => {
                 let cost = if context.quota_bytes.is_some() { space::txn_cost(&request) } else { 0 };
-                let outcome = Outcome::of(self.store.txn(request, self.options.txn_keys_max))?;
+                let raised = moves::raised_revision(&request);
+                let outcome = Outcome::of(self.store.txn(request, raised, self.options.txn_keys_max))?;
                 self.within_quota(cost, context, outcome)
             }
             Command::LeaseGrant(request) => {
@@ -306,12 +339,7 @@ impl State {
     #[inline]
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
-            // The reply is replaced by an error, so the range reads that a transaction has left for after the apply
-            // never run. Release the revision that they have pinned against compaction.
-            if let Ok(Reply::Deferred(deferred)) = &outcome.result {
-                self.discard_deferred(deferred);
-            }
-            outcome.result = Err(Reject::NoSpace);
+            self.withhold_reply(&mut outcome, Reject::NoSpace);
             outcome.effect = (!self.alarms.any(AlarmType::Nospace)).then_some(Effect::RaiseNoSpace);
         }
         outcome

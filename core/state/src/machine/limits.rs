@@ -41,7 +41,7 @@ impl State {
     }
 
     /// Checks, before a write is proposed, the permissions that will be checked when it is applied. A write that sets
-    /// or removes the size limit of a key prefix also needs the role `root`.
+    /// or removes a rule of a limit or a move also needs the role `root`.
     #[inline]
     pub fn check_write(&self, caller: &Caller, write: Write<'_>) -> Result<(), Refusal> {
         let (auth, leases) = (&self.auth, &self.store.leases);
@@ -54,6 +54,17 @@ impl State {
             Write::Delete(delete) => auth.check_delete(caller, delete)?,
             Write::Txn(txn) => auth.check_txn(caller, leases, txn, ApplyChecks::All)?,
         }
-        if self.limits.may_change_rules(write) { auth.check_root(caller) } else { Ok(()) }
+        if self.may_change_rules(write) { auth.check_root(caller) } else { Ok(()) }
+    }
+
+    /// True if a rule of a limit or a move may refuse the write, or the write may change such a rule.
+    #[inline]
+    pub fn concerns_rules(&self, write: Write<'_>) -> bool {
+        !self.limits.is_empty() || !self.moves.is_empty() || self.may_change_rules(write)
+    }
+
+    #[inline]
+    fn may_change_rules(&self, write: Write<'_>) -> bool {
+        self.limits.may_change_rules(write) || self.moves.may_change_rules(write)
     }
 }

@@ -1,8 +1,8 @@
 //! Restores the state from a database, and adds the few rows that must exist before the first entry.
 
 use crate::{
-    Alarms, Auth, Error, Leases, Membership, State, Unreadable, Version, kv::KvStore, limits::Limits, rows,
-    version,
+    Alarms, Auth, Error, Leases, Membership, State, Unreadable, Version, kv::KvStore, limits::Limits,
+    moves::Moves, rows, version,
 };
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
@@ -93,6 +93,7 @@ impl State {
             alarms: Alarms::restore(&read_tx)?,
             auth,
             limits: Limits::default(),
+            moves: Moves::restore(&mvcc, &buffer)?,
             store: KvStore { buffer, mvcc, leases, is_memory_short: false },
             members,
             storage_version,

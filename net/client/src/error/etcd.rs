@@ -39,6 +39,7 @@ etcd_errors! {
     FutureRevision: OutOfRange, "etcdserver: mvcc: required revision is a future revision";
     NoSpace: ResourceExhausted, "etcdserver: mvcc: database space exceeded";
     LeaseNotFound: NotFound, "etcdserver: requested lease not found";
+    LeaseExists: FailedPrecondition, "etcdserver: lease already exists";
     LearnerNotReady: FailedPrecondition, "etcdserver: can only promote a learner member which is in sync with leader";
     RequestTooLarge: InvalidArgument, "etcdserver: request is too large";
     TooManyRequests: ResourceExhausted, "etcdserver: too many requests";

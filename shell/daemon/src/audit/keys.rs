@@ -2,6 +2,7 @@
 
 use super::json::Json;
 use bytes::Bytes;
+use messages::moves::{Rule, Side, Stage};
 use proto::{
     Message,
     etcdserverpb::{self as pb, request_op::Request},
@@ -24,15 +25,22 @@ pub struct Touch {
     range_end: Bytes,
     lease: i64,
     deleted: Option<u64>,
+    /// The stage that the put of a move's rule sets.
+    stage: Option<Stage>,
 }
 
 impl Touch {
     pub fn new(op: &'static str, key: Bytes, range_end: Bytes) -> Touch {
-        Touch { op, key, range_end, lease: 0, deleted: None }
+        Touch { op, key, range_end, lease: 0, deleted: None, stage: None }
     }
 
     fn leased(op: &'static str, key: Bytes, lease: i64) -> Touch {
         Touch { lease, ..Touch::new(op, key, Bytes::new()) }
+    }
+
+    fn put(key: Bytes, value: &[u8], lease: i64) -> Touch {
+        let stage = Side::of_key(&key).and_then(|_| Rule::of_value(value)).map(|rule| rule.stage);
+        Touch { stage, ..Touch::leased("put", key, lease) }
     }
 
     fn deletion(request: pb::DeleteRangeRequest, response: Option<&[u8]>) -> Touch {
@@ -66,6 +74,9 @@ impl Touch {
         if let Some(deleted) = self.deleted {
             json.number("deleted", deleted as i64);
         }
+        if let Some(stage) = self.stage {
+            json.word("stage", stage.name());
+        }
         json.raw("}");
     }
 }
@@ -76,7 +87,7 @@ pub fn collect(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, found: &mut Vec<
     found.push(match rpc {
         Rpc::Put => {
             let put = Put::read(body).unwrap_or_default();
-            Touch::leased("put", body.slice_ref(put.key), put.lease)
+            Touch::put(body.slice_ref(put.key), put.value, put.lease)
         }
         Rpc::DeleteRange => Touch::deletion(decode(body), response),
         Rpc::Range | Rpc::RangeStream => read(decode(body)),
@@ -142,7 +153,7 @@ fn transaction(txn: pb::TxnRequest, response: Option<&[u8]>, may_write: bool, fo
         let response = responses.next();
         let part = |field| fields::bytes(response?, &[field]).filter(|part| is_start_whole(part, response));
         match operation.request {
-            Some(Request::RequestPut(put)) => found.push(Touch::leased("put", put.key, put.lease)),
+            Some(Request::RequestPut(put)) => found.push(Touch::put(put.key, &put.value, put.lease)),
             Some(Request::RequestRange(range)) => found.push(read(range)),
             Some(Request::RequestDeleteRange(delete)) => {
                 found.push(Touch::deletion(delete, part(RESPONSE_DELETE_FIELD)))

@@ -121,6 +121,7 @@ impl Shell {
             metrics.compaction_refused_age.with([]).set((age_ms / 1000) as i64);
         }
         observe::limits(metrics, server.member(), self.clock.now());
+        observe::moves(metrics, server.member());
     }
 
     /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_at`.

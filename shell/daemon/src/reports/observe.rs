@@ -77,6 +77,14 @@ pub fn space(metrics: &Metrics, space: &upkeep::SpaceMonitor, member: &Member, n
     }
 }
 
+/// Counts the unfinished moves by their stage.
+pub fn moves(metrics: &Metrics, member: &Member) {
+    metrics.unfinished_moves.clear();
+    for stage in member.state().moves().iter().map(|it| it.rule.stage).filter(|stage| stage.is_unfinished()) {
+        metrics.unfinished_moves.with([stage.name()]).add(1);
+    }
+}
+
 /// Sets the metrics of the limits on key prefixes. This visits every limited folder, so call it only for a scrape.
 pub fn limits(metrics: &Metrics, member: &Member, now: Time) {
     /// Clients can create folders without end, so only this many prefixes get a series.

@@ -104,6 +104,7 @@ const LINKS: &[(&str, &str, &str)] = &[
     ("quorate_member_snapshots_in_a_row", "does not catch up", "../members.md#if-snapshots-repeat"),
     ("quorate_refusing_clients", "refuses reads and writes", "../split-brain.md#if-a-member-refuses-clients"),
     ("quorate_limit_rules", "limits of prefixes", "../share.md#limit-each-tenant"),
+    ("quorate_unfinished_moves", "moves of prefixes", "../grow.md#if-a-move-is-interrupted"),
     ("quorate_aside_bytes", "`aside`", "../data-directory.md#the-directory-aside"),
     ("quorate_client_memory_budget_bytes", "memory budget for clients", "../tuning.md#memory"),
     ("quorate_client_memory_used_bytes", "purpose", "../../core/call/README.md#what-the-budget-counts"),

@@ -1,8 +1,9 @@
-//! Checks the limits of key prefixes, from the members' metrics. Go etcd has none.
+//! Checks the limits and the moves of key prefixes, from the members' metrics. Go etcd has none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use messages::limits::{NEARLY_FULL_PERCENT, NEW_KEYS_PERCENT, Size, Use, is_recent};
+use messages::moves::Stage;
 use notation::{si_size, unquote};
 use terminal::{argument, counted, name, span};
 
@@ -145,4 +146,27 @@ pub fn rules(survey: &Survey, shell: &Shell, report: &mut Report) {
         let advice = Step::note("Run the current Quorate on those members, or send no clients to them.");
         report.add(Finding::new("limit-unenforced", Severity::Warning, message).about(lax).fix([advice]));
     }
+}
+
+pub fn moves(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let samples = survey
+        .members
+        .iter()
+        .filter_map(Member::metrics)
+        .flat_map(|it| it.samples("quorate_unfinished_moves"));
+    let stages: BTreeSet<&str> = samples.map(|it| it.label("stage")).collect();
+    let (severity, message) = if stages.contains(Stage::Fenced.name()) {
+        (
+            Severity::Critical,
+            "a prefix is being switched to another cluster, and may be unavailable until its move goes on",
+        )
+    } else if stages.is_empty() {
+        return;
+    } else {
+        (Severity::Warning, "the move of a prefix between this cluster and another one is not finished")
+    };
+
+    let list =
+        shell.run("quorate limit list", &survey.endpoints()).only("To see each move and its next command:");
+    report.add(Finding::new("move-unfinished", severity, message.to_owned()).fix([list]));
 }

@@ -7,7 +7,6 @@ use std::{
 };
 
 use kube::{Identity, Kind};
-use messages::limits::RULES;
 use proto::mvccpb::KeyValue;
 use serde::Serialize;
 
@@ -141,7 +140,7 @@ impl<'a> Comparison<'a> {
 
         let row = past.as_ref().or(present.as_ref()).expect("one state exists");
         self.has_own_key |= row.key.get(self.undo.prefix.len()).is_none_or(|next| *next == b'/');
-        if row.key.starts_with(RULES)
+        if messages::is_rule(&row.key)
             || self.undo.namespace.is_some_and(|name| !kube::is_in_namespace(&row.key, &row.value, name))
         {
             return Ok(ControlFlow::Continue(None));

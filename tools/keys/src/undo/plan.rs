@@ -11,7 +11,6 @@ use terminal::{Raw, counted};
 use super::{
     comparison::{Action, Comparison, Mismatch},
     request::Undo,
-    room::Room,
     warnings::{Signs, Warning},
 };
 use crate::{
@@ -20,6 +19,7 @@ use crate::{
     error::Error,
     pages::count,
     progress::{OnProgress, report},
+    room::Room,
     show::lease_name,
     value::{Reveal, Value},
 };
@@ -168,7 +168,7 @@ pub async fn plan(
             [&mismatch.past, &mismatch.present].map(|row| row.as_ref().map(|row| row.mod_revision));
         (&mismatch.row().key, revisions).hash(&mut fingerprint);
         if mismatch.action.writes() {
-            room.add(&mismatch);
+            reserve(&mut room, &mismatch);
             signs.add(undo, mismatch);
         }
     }
@@ -183,7 +183,7 @@ pub async fn plan(
     }
     steps.sort_by_key(|step| step.action);
 
-    let lack = room.lack();
+    let lack = room.lack("the undo").map(|message| Warning { id: "limit", message });
     let mut warnings = signs.into_warnings(cluster, undo.prefix, comparison.has_own_key).await?;
     let lacks_room = lack.is_some();
     warnings.extend(lack);
@@ -217,5 +217,15 @@ fn step(mismatch: &Mismatch, reveal: Option<Reveal>) -> Step {
         lease: mismatch.past.as_ref().and_then(|row| lease_name(row.lease)),
         has_hidden_values: values.iter().flatten().flatten().any(Value::is_hidden),
         difference: values.map(|[present, past]| difference(present.as_ref(), past.as_ref())),
+    }
+}
+
+/// Counts a key that the plan writes. A deletion needs no room.
+fn reserve(room: &mut Room, mismatch: &Mismatch) {
+    let Some(row) = &mismatch.past else { return };
+    // An object of Kubernetes that shares a transaction with its owner is written again alone.
+    let is_repeated = mismatch.object.as_ref().is_some_and(|it| !it.owners.is_empty());
+    for _ in 0..=u8::from(is_repeated) {
+        room.add(&row.key, &row.value, mismatch.action == Action::Restore);
     }
 }

@@ -1,5 +1,5 @@
-//! The handlers of `/quorate/top`, `/quorate/limits` and `/quorate/usage`, which show a member's request load and what fills
-//! its database. Keys are written as Go string literals.
+//! The handlers of `/quorate/top`, `/quorate/limits`, `/quorate/moves` and `/quorate/usage`, which show a member's request
+//! load and what fills its database. Keys are written as Go string literals.
 
 use super::{RouteReply, RouteRequest, Server, denial};
 use api::usage::Progress;
@@ -9,6 +9,7 @@ use call::{
 };
 use messages::{
     limits::{self, RULES_MAX},
+    moves,
     usage::{Done, PREFIX_BYTES_MAX, Running},
 };
 use mvcc::Tally;
@@ -51,6 +52,29 @@ pub(super) fn limits(server: &mut Server, request: &RouteRequest<'_>) -> RouteRe
             || upkeep.space().reclaims()
             || state.mvcc().compact_revision() > 0,
         knows_separate_rules: true,
+        moves: if scope.is_empty() { state.moves().unfinished() } else { Vec::new() },
+    }))
+}
+
+pub(super) fn moves(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let Some(prefix) =
+        query_values(&request.http.query, "prefix").pop().and_then(|it| unquote(it.as_bytes()))
+    else {
+        return RouteReply::Now(text_error(400, "the only parameter is prefix=\"PREFIX\""));
+    };
+
+    let Server { member, api, .. } = server;
+    let state = member.state();
+    RouteReply::Now(json(&moves::Report {
+        member_id: member.settings().member_id,
+        revision: state.revision(),
+        has_snapshot: member.has_snapshot_past_moves(),
+        compacts_by_revision: member.compacts_by_revision(),
+        txn_ops_max: api.config().txn_ops_max,
+        request_bytes_max: member.settings().request_bytes_max,
+        database_bytes: state.read_tx().size_in_use(),
+        quota_bytes: member.settings().quota_bytes,
+        shared_lease: state.leases().iter().find(|lease| lease.straddles(&prefix)).map(|lease| lease.id),
     }))
 }
 

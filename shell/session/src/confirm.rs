@@ -12,7 +12,10 @@ pub enum Confirmation {
     DryRun,
 }
 
-/// Returns false in a dry run, and fails unless the operator agrees.
+/// Returns false in a dry run.
+///
+/// # Errors
+/// The operator does not agree.
 pub fn confirm(question: &str, confirmation: Confirmation) -> Result<bool, Failure> {
     match confirmation {
         Confirmation::DryRun => return write_line("Dry run: nothing was changed.").map(|()| false),

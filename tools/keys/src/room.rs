@@ -1,4 +1,4 @@
-//! Checks that the limits of key prefixes have room for a plan, so that an undo does not stop halfway.
+//! Checks that the limits of key prefixes have room for a plan, so that an undo or a move does not stop halfway.
 
 use futures_util::future::select_ok;
 use messages::limits::{NEW_KEYS_PERCENT, PATH, Report, Size, reaches};
@@ -8,10 +8,6 @@ use session::reports::Route;
 use state::limits::Forecast;
 use terminal::name;
 
-use super::{
-    comparison::{Action, Mismatch},
-    warnings::Warning,
-};
 use crate::cluster::Cluster;
 
 pub struct Room {
@@ -33,32 +29,26 @@ impl Room {
     }
 
     /// Takes a key that the plan writes.
-    pub fn add(&mut self, mismatch: &Mismatch) {
-        // A deletion needs no room.
-        let Some(row) = &mismatch.past else { return };
-        // An object of Kubernetes that shares a transaction with its owner is written again alone.
-        let is_repeated = mismatch.object.as_ref().is_some_and(|it| !it.owners.is_empty());
-        for _ in 0..=u8::from(is_repeated) {
-            self.added.add(&row.key, &row.value);
-        }
-        self.creates_keys |= mismatch.action == Action::Restore;
+    pub fn add(&mut self, key: &[u8], value: &[u8], is_new: bool) {
+        self.added.add(key, value);
+        self.creates_keys |= is_new;
     }
 
-    /// Returns a warning for the first prefix that lacks room.
-    pub fn lack(self) -> Option<Warning> {
+    /// Returns a sentence about the first prefix that lacks room for `job`, such as "the undo".
+    #[must_use]
+    pub fn lack(self, job: &str) -> Option<String> {
         let percent = if self.creates_keys { NEW_KEYS_PERCENT } else { 100 };
         self.added.finish().into_iter().find_map(|added| {
             let stored = self.report.uses.iter().find(|it| it.prefix == added.prefix).map_or(0, |it| it.used_bytes);
             reaches(stored + added.used_bytes, percent, added.limit_bytes?).then(|| {
-                let message = format!(
-                    "The limit of {} lacks room: the prefix stores {}, and the undo adds {}, but it may fill only {percent} % of {}. \
+                format!(
+                    "The limit of {} lacks room: the prefix stores {}, and {job} adds {}, but it may fill only {percent} % of {}. \
                      Raise the limit with \"quorate limit set\" first.",
                     name(unquote(added.prefix.as_bytes()).unwrap_or_default()),
                     si_size(stored),
                     si_size(added.used_bytes),
                     Size(added.limit_bytes)
-                );
-                Warning { id: "limit", message }
+                )
             })
         })
     }

@@ -1,0 +1,163 @@
+//! Decides which calls a move refuses. A transaction is refused if either of its branches would be.
+
+use super::{Move, Moves};
+use crate::{Leases, Reject, command::Command, limits::Write};
+use messages::moves::{REVISION_END, RULES, Rule, Side, Stage, WATCH_ID};
+use mvcc::KeyRange;
+use proto::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
+
+/// The rules that a check applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    Frozen,
+    Closed,
+}
+
+/// True for a transaction of `quorate move`, which no rule refuses.
+#[inline]
+pub fn is_movers(txn: &TxnRequest) -> bool {
+    txn.compare.first().is_some_and(|compare| compare.key.starts_with(RULES))
+}
+
+/// Returns the revision to which a transaction raises the store if its compares hold. Only `quorate move` does that, when
+/// it begins with the target's rule.
+#[inline]
+pub fn raised_revision(txn: &TxnRequest) -> Option<i64> {
+    if !is_movers(txn) {
+        return None;
+    }
+    let Some(Request::RequestPut(put)) = &txn.success.first()?.request else { return None };
+    let (side, rule) = (Side::of_key(&put.key)?.0, Rule::of_value(&put.value)?);
+    (side == Side::Target && rule.stage == Stage::Arriving && rule.base < REVISION_END).then_some(rule.base)
+}
+
+impl Moves {
+    /// Checks a read. The history of a prefix that has arrived begins with the switch.
+    #[inline]
+    pub fn check_range(&self, request: &RangeRequest) -> Result<(), Reject> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        let first = self.first_revision(&request.key, &request.range_end)?;
+        if (1..first).contains(&request.revision) { Err(Reject::Compacted) } else { Ok(()) }
+    }
+
+    /// Checks a watcher, and returns the first revision of its range's history, or 0 if no move limits that.
+    pub fn check_watcher(&self, watch_id: i64, range: &KeyRange) -> Result<i64, Reject> {
+        if watch_id == WATCH_ID { Ok(0) } else { self.first_revision(&range.key, range.range_end()) }
+    }
+
+    fn first_revision(&self, key: &[u8], range_end: &[u8]) -> Result<i64, Reject> {
+        match self.deciding(key, range_end) {
+            Some(found) if found.rule.stage.is_closed() => Err(found.refusal()),
+            found => Ok(found.map_or(0, |found| found.revision)),
+        }
+    }
+
+    /// Checks a request before it is proposed, or a read-only transaction.
+    #[inline]
+    pub fn check_write(&self, leases: &Leases, write: Write<'_>) -> Result<(), Reject> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        match (self.refusing(leases, write, Scope::Closed), write) {
+            (Some(found), _) => Err(found.refusal()),
+            (None, Write::Txn(txn)) if !is_movers(txn) => self.check_ranges(txn),
+            (None, _) => Ok(()),
+        }
+    }
+
+    fn check_ranges(&self, txn: &TxnRequest) -> Result<(), Reject> {
+        txn.success.iter().chain(&txn.failure).try_for_each(|op| match &op.request {
+            Some(Request::RequestRange(range)) => self.check_range(range),
+            Some(Request::RequestTxn(nested)) => self.check_ranges(nested),
+            _ => Ok(()),
+        })
+    }
+
+    /// Checks the renewal of a lease. A client that renewed it here would trust a lock whose copy expires.
+    #[inline]
+    pub fn check_renewal(&self, leases: &Leases, id: i64) -> Result<(), Reject> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        self.closing_lease(leases, id).map_or(Ok(()), |found| Err(found.refusal()))
+    }
+
+    /// Checks the revocation of a lease, before it is proposed.
+    pub fn check_revocation(&self, leases: &Leases, id: i64) -> Result<(), Reject> {
+        self.refusing_revocation(leases, id, Scope::Closed).map_or(Ok(()), |found| Err(found.refusal()))
+    }
+
+    /// Returns the ID of the move that refuses a committed command.
+    pub(crate) fn refusing_command(
+        &self,
+        leases: &Leases,
+        command: &Command<'_>,
+        scope: Scope,
+    ) -> Option<u64> {
+        let found = match command {
+            Command::LeaseRevoke(request) => self.refusing_revocation(leases, request.id, scope),
+            _ => self.refusing(leases, Write::of_command(command)?, scope),
+        };
+        found.map(|found| found.rule.id)
+    }
+
+    /// `--finish` revokes the leases, since they could be renewed again if it deleted only their keys.
+    fn refusing_revocation(&self, leases: &Leases, id: i64, scope: Scope) -> Option<&Move> {
+        self.refusing_lease(leases, id, scope).filter(|found| found.rule.stage != Stage::Deleting)
+    }
+
+    fn refusing_lease(&self, leases: &Leases, id: i64, scope: Scope) -> Option<&Move> {
+        match scope {
+            Scope::Frozen => self.freezing_lease(leases, id),
+            Scope::Closed => self.closing_lease(leases, id),
+        }
+    }
+
+    fn refusing_range(&self, key: &[u8], range_end: &[u8], scope: Scope) -> Option<&Move> {
+        self.deciding(key, range_end).filter(|found| match scope {
+            Scope::Frozen => found.rule.stage.is_frozen(),
+            Scope::Closed => found.rule.stage.is_closed(),
+        })
+    }
+
+    fn refusing(&self, leases: &Leases, write: Write<'_>, scope: Scope) -> Option<&Move> {
+        match write {
+            Write::Put(put) => self
+                .refusing_range(put.key, b"", scope)
+                .or_else(|| self.refusing_lease(leases, put.lease, scope)),
+            Write::Delete(delete) => self
+                .freezing(&KeyRange::new(delete.key.clone(), delete.range_end.clone()))
+                .or_else(|| self.refusing_range(&delete.key, &delete.range_end, scope)),
+            Write::Txn(txn) if is_movers(txn) => None,
+            Write::Txn(txn) => self.refusing_txn(leases, txn, scope),
+        }
+    }
+
+    fn refusing_txn(&self, leases: &Leases, txn: &TxnRequest, scope: Scope) -> Option<&Move> {
+        let by_compare = txn.compare.iter().find_map(|it| self.refusing_range(&it.key, &it.range_end, scope));
+        by_compare.or_else(|| {
+            txn.success.iter().chain(&txn.failure).find_map(|op| match op.request.as_ref()? {
+                Request::RequestRange(range) => self.refusing_range(&range.key, &range.range_end, scope),
+                Request::RequestPut(put) => self.refusing(leases, Write::Put(put.into()), scope),
+                Request::RequestDeleteRange(delete) => self.refusing(leases, Write::Delete(delete), scope),
+                Request::RequestTxn(nested) => self.refusing_txn(leases, nested, scope),
+            })
+        })
+    }
+
+    /// True if the write belongs to `quorate move`, or may change one of its rules. It then needs the role `root`.
+    #[inline]
+    pub fn may_change_rules(&self, write: Write<'_>) -> bool {
+        match write {
+            Write::Put(put) => put.key.starts_with(RULES),
+            Write::Delete(delete) => !self.is_empty() && crate::limits::covers(delete, RULES),
+            Write::Txn(txn) => self.txn_may_change_rules(txn),
+        }
+    }
+
+    fn txn_may_change_rules(&self, txn: &TxnRequest) -> bool {
+        is_movers(txn) || Write::branches(txn).into_iter().flatten().any(|write| self.may_change_rules(write))
+    }
+}
