@@ -16,6 +16,7 @@ mod kubernetes;
 mod large;
 mod load;
 mod logins;
+mod moving;
 mod options;
 mod process;
 mod proxy;
@@ -49,6 +50,7 @@ bench capacity ...                      either form: finds the highest rates of 
 bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
 bench proxy ...                         either form: the memory and CPU time of the gRPC proxy, with slow watchers
 bench tenants ...                       either form: 200 tenants with limits share three members, and some run away
+bench move ...                          either form: a prefix moves to a second cluster; Go etcd copies it with make-mirror
 bench workloads --ours ETCD --go ETCD   compares their space, memory and CPU time on random workloads
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
@@ -114,12 +116,17 @@ expires late, a member exceeds its memory, or a flood reaches no bound within si
   --tenants N       tenants, including the three that run away with keys (200)
   --limit-mib N     the limit of each tenant; the quota is twelve times that (8)
 
+bench move runs --pairs (1) on two clusters of --members (1), and fails if another tenant has a failed call. It takes:
+  --keys N          keys under the prefix (100000)
+  --megabytes N     the size of their values (1000)
+  --rate N          puts per second to the prefix (1000)
+
 bench workloads runs each seed once on a single member, and fails if a cost misses its limit. It takes:
   --first-seed N    the first seed (0)
   --seeds N         how many seeds (10)
 ";
 
-const COMMANDS: [&str; 6] = ["kubernetes", "capacity", "records", "proxy", "tenants", "workloads"];
+const COMMANDS: [&str; 7] = ["kubernetes", "capacity", "records", "proxy", "tenants", "move", "workloads"];
 
 const CAPACITY_OPTIONS: [&str; 10] = [
     "nodes",
@@ -142,6 +149,7 @@ enum Task {
     Records(records::Plan),
     Proxy(proxy::Plan),
     Tenants(tenants::Plan),
+    Move(moving::Plan),
     Workloads(std::ops::Range<u64>),
 }
 
@@ -256,6 +264,7 @@ fn run_task(arguments: &Arguments) -> bool {
             plan.run(&ours, &setup.binary).map(|outcome| (outcome.figures, outcome.is_correct))
         }),
         Task::Tenants(plan) => judge(&plan.to_string(), &|setup| plan.run(setup)),
+        Task::Move(plan) => judge(&plan.to_string(), &|setup| plan.run(setup, is_ours(setup))),
         Task::Workloads(seeds) => {
             let go = arguments.setup(arguments.go.as_ref().expect("parse has demanded it"));
             workloads::run(&ours, &go, seeds.clone())
@@ -304,6 +313,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
         Some("proxy") => (proxy::OPTIONS.to_vec(), 3, 20.0, 1),
         Some("tenants") => (tenants::OPTIONS.to_vec(), 1, 30.0, 3),
+        Some("move") => (moving::OPTIONS.to_vec(), 1, 1.0, 1),
         Some("workloads") => (workloads::OPTIONS.to_vec(), 1, 1.0, 1),
         Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
         None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
@@ -345,6 +355,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         Some("records") => Task::Records(records::Plan::parse(&given, length)?),
         Some("proxy") => Task::Proxy(proxy::Plan::parse(&given, length)?),
         Some("tenants") => Task::Tenants(tenants::Plan::parse(&given, length)?),
+        Some("move") => Task::Move(moving::Plan::parse(&given)?),
         Some("workloads") => Task::Workloads(workloads::parse(&given)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),

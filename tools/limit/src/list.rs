@@ -160,7 +160,9 @@ fn unfinished(Unfinished { prefix, stage, endpoints }: &Unfinished) -> String {
     let (prefix, resume) =
         (name(raw(prefix)), format!("Unless it is running, run \"{command}\" again, or add --abort."));
     match stage {
-        Stage::Arriving => format!("{prefix} is being moved here, and is not served yet. Its source is {other}."),
+        Stage::Arriving => {
+            format!("{prefix} is being moved here, and is not served yet. Its source is {other}.")
+        }
         Stage::Copying => format!("{prefix} is being copied to {other}. {resume}"),
         Stage::Fenced => format!("{prefix} is being switched to {other}, and may be unavailable. {resume}"),
         _ => format!("{prefix} has moved to {other}. To delete its keys here, run \"{command} --finish\"."),

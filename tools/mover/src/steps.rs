@@ -252,10 +252,10 @@ impl Mover<'_> {
             return Err(error);
         }
 
-        let paused = started.elapsed();
+        let paused = started.elapsed().as_millis();
         let moved = fenced.advance(source, Stage::Moved).await?;
         self.operator.tell(&format!(
-            "Switched at the source's revision {}. Writes paused for {paused:.0?}.",
+            "Switched at the source's revision {}. Writes paused for {paused} ms.",
             fenced.claim.0
         ));
         Ok(moved)

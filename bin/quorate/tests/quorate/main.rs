@@ -12,6 +12,7 @@ mod limit;
 mod load;
 mod lock;
 mod mirror;
+mod moves;
 mod pages;
 mod process;
 mod proxy;

@@ -98,10 +98,18 @@ impl Site {
     /// Runs `etcdctl`, or `quorate` for one of its tools, and returns the exit code and all output. In `line`, `@N` adds member N to the endpoints.
     fn etcdctl(&self, line: &str) -> (Option<i32>, String) {
         let line = line.replace('@', "--endpoints=unix://localhost:1");
-        let is_tool =
-            ["member replace", "member stoppable", "cluster ", "restore ", "limit ", "undo ", "doctor"]
-                .iter()
-                .any(|tool| line.starts_with(tool));
+        let is_tool = [
+            "member replace",
+            "member stoppable",
+            "cluster ",
+            "restore ",
+            "limit ",
+            "undo ",
+            "move ",
+            "doctor",
+        ]
+        .iter()
+        .any(|tool| line.starts_with(tool));
         let finished = command(if is_tool { "quorate" } else { "etcdctl" }, self.dir(), &line).run();
         (finished.code, finished.stdout + &finished.stderr)
     }

@@ -15,6 +15,7 @@ mod limits;
 mod links;
 mod load;
 mod memory;
+mod moves;
 mod next_leader;
 mod notes;
 mod overload;
