@@ -91,19 +91,14 @@ inline migrate() {
 }
 
 inline abort() {
-    if
-    :: departure == copying -> write_source(aborted); d_step { to = target_at; arrival = target }
-    :: departure == aborted
-    :: departure == fenced && (arrival == arriving || arrival == aborted)
-    fi;
+    departure == copying && arrival != arrived || (departure == fenced || departure == aborted) && (arrival == arriving || arrival == aborted);
     if
     :: arrival == arriving && !planted(reopens_without_claim) -> write_target(arriving)
     :: else
     fi;
-    if :: departure == fenced -> write_source(aborted); landmark(aborted_in_fence, true) :: else fi;
-    arrival == arriving;
-    write_copy(0);
-    write_target(aborted)
+    if :: departure == fenced -> write_source(copying); landmark(aborted_in_fence, true) :: else fi;
+    if :: arrival == arriving -> write_copy(0); write_target(aborted) :: else fi;
+    write_source(aborted)
 }
 
 inline finish() {

@@ -3,6 +3,7 @@
 
 mod encodings;
 mod loading;
+mod refusals;
 mod rights;
 mod sender;
 mod stopping;
@@ -10,6 +11,7 @@ mod stopping;
 use self::{
     encodings::Encodings,
     loading::Loading,
+    refusals::Refusals,
     rights::{Rights, Sweep},
     sender::{Address, Sender},
     stopping::Stopping,
@@ -84,6 +86,7 @@ pub struct Watches {
     encodings: Encodings,
     loading: Loading,
     sweep: Sweep,
+    refusals: Refusals,
     pub stopping: Stopping,
     /// The number of events that are queued for slow clients: the sum of `pending_events` over all watch streams.
     pending_events: usize,
@@ -202,7 +205,8 @@ impl Watches {
         // `key` and `range_end` are copied below. In the request they are slices of a network read buffer, which a
         // long-lived watcher would keep in memory.
         let key = if request.key.is_empty() { &b"\0"[..] } else { &request.key };
-        let Some(Stream { credentials, rights, lasting, watchers, .. }) = self.streams.get_mut(&stream)
+        let Some(Stream { sender, credentials, rights, lasting, watchers, .. }) =
+            self.streams.get_mut(&stream)
         else {
             return;
         };
@@ -217,8 +221,13 @@ impl Watches {
         rights.identify(credentials, env);
 
         let range = KeyRange::new(Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end));
-        let first_revision = match env.member.state().moves().check_watcher(request.watch_id, &range) {
-            Ok(first_revision) => first_revision,
+        let compacted = match env.member.state().moves().check_watcher(request.watch_id, &range) {
+            Ok(first_revision) => {
+                Some(first_revision).filter(|first| (1..*first).contains(&request.start_revision))
+            }
+            // kube-apiserver repeats a refused watch without a pause, and serves its old cache meanwhile. After a compaction
+            // it lists instead, and that fails with the same reason.
+            Err(_) if self.refusals.is_repeated(sender.call.connection, &range.key) => Some(revision),
             Err(reject) => return self.refuse(stream, revision, &env.status_of(&reject).message, env),
         };
 
@@ -242,10 +251,7 @@ impl Watches {
 
         let hub = env.member.hub_mut();
         match hub.create(stream, create, revision) {
-            Ok(id) if (1..first_revision).contains(&request.start_revision) => {
-                hub.cancel_as_compacted(stream, id, first_revision);
-            }
-            Ok(_) => {}
+            Ok(id) => compacted.into_iter().for_each(|at| hub.cancel_as_compacted(stream, id, at)),
             Err(refused) => return self.refuse(stream, revision, &refused.to_string(), env),
         }
 
@@ -383,6 +389,7 @@ impl Watches {
     /// database. Also requests the periodic progress notifications that are due.
     pub fn tick(&mut self, env: &mut Env<'_>) {
         self.check_held(env);
+        self.refusals = Refusals::default();
 
         let revision = env.member.state().revision();
         while let Some(&(_, id)) = self.progress_timers.first().filter(|(at, _)| *at <= env.now) {

@@ -13,6 +13,10 @@ pub const PATH: &str = "/quorate/moves";
 /// is served where a rule refuses other calls.
 pub const RULES: &[u8] = b"quorate/moves/";
 
+/// A transaction of `quorate move` that only puts a rule, and whose last compare names this key, is applied even if the
+/// database is full. A move is how such a cluster gets room.
+pub const BEYOND_QUOTA: &[u8] = b"quorate/moves/beyond-quota";
+
 /// The ID of the watcher of `quorate move`, which no rule ends.
 pub const WATCH_ID: i64 = i64::MAX;
 
@@ -120,6 +124,8 @@ pub struct Rule {
     pub endpoints: String,
     /// The target's revisions of the prefix are above this one. It is 0 in the source's rule.
     pub base: i64,
+    /// The create revision of the rule's key. A rule with another has no effect, so a mirror of all keys does not obey it.
+    pub created: i64,
 }
 
 impl Rule {

@@ -148,7 +148,7 @@ fn settings() {
 fn moves() {
     use moves::{Side, Stage};
     assert_eq!(moves::PATH, "/quorate/moves");
-    pin::<moves::Rule>(r#"{"id":1, "stage":"fenced", "endpoints":"a,b", "base":2}"#);
+    pin::<moves::Rule>(r#"{"id":1, "stage":"fenced", "endpoints":"a,b", "base":2, "created":3}"#);
     pin::<moves::Unfinished>(r#"{"prefix":"p", "stage":"moved", "endpoints":"a"}"#);
     pin::<moves::Report>(
         r#"{"member_id":1, "revision":2, "has_snapshot":true, "compacts_by_revision":false, "txn_ops_max":3,

@@ -12,7 +12,7 @@
 mod calls;
 
 pub use calls::is_movers;
-pub(crate) use calls::{Scope, raised_revision};
+pub(crate) use calls::{Scope, is_beyond_quota, raised_revision};
 
 use crate::{Error, Leases, Reject, lease::Lease, rows};
 use backend::Buffer;
@@ -56,7 +56,7 @@ impl Moves {
         for row in rows::under(mvcc, buffer, RULES) {
             let row = row?;
             let row = KeyValueRef::decode(&row)?;
-            moves.set(row.key, row.value, row.mod_revision);
+            moves.set(row.key, row.value, row.create_revision, row.mod_revision);
         }
         Ok(moves)
     }
@@ -73,7 +73,7 @@ impl Moves {
     fn change(&mut self, change: &mvcc::Change) {
         let Ok(row) = KeyValueRef::decode(&change.kv) else { return };
         let revision = change.revision.main;
-        self.set(row.key, row.value, revision);
+        self.set(row.key, row.value, row.create_revision, revision);
 
         if let Some((side, prefix)) = Side::of_key(row.key) {
             let stage = self.get(side, prefix).map_or("none", |found| found.rule.stage.name());
@@ -82,15 +82,16 @@ impl Moves {
     }
 
     /// Stores the rule of a key. A value that is no rule, like that of a deleted key, removes it.
-    pub fn set(&mut self, key: &[u8], value: &[u8], revision: i64) {
+    pub fn set(&mut self, key: &[u8], value: &[u8], created: i64, revision: i64) {
         let Some((side, prefix)) = Side::of_key(key) else { return };
         let prefix = Bytes::copy_from_slice(prefix);
         self.edition = self.edition.max(revision);
         self.lengths.insert(prefix.len());
 
         let sides = self.rules.entry(prefix.clone()).or_default();
-        sides[side as usize] =
-            Rule::of_value(value).map(|rule| Move { prefix: prefix.clone(), rule, revision });
+        sides[side as usize] = Rule::of_value(value)
+            .filter(|rule| rule.created == created)
+            .map(|rule| Move { prefix: prefix.clone(), rule, revision });
         self.frozen.remove(&prefix);
         if sides.iter().flatten().any(|found| found.rule.stage.is_frozen()) {
             self.frozen.insert(prefix);

@@ -82,6 +82,9 @@ pub fn lease_grant_cost() -> u64 {
 /// The estimated bytes that a transaction adds to the database: those of its more expensive branch, including nested
 /// transactions.
 pub fn txn_cost(request: &TxnRequest) -> u64 {
+    if crate::moves::is_beyond_quota(request) {
+        return 0;
+    }
     branch_cost(&request.success).max(branch_cost(&request.failure))
 }
 

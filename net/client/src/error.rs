@@ -172,6 +172,15 @@ impl Error {
         message.strip_prefix("etcdserver: prefix limit reached: ")
     }
 
+    /// True if a move has closed the prefix of the request: it has left this cluster, or has yet to arrive.
+    #[must_use]
+    pub fn is_closed_prefix(&self) -> bool {
+        let Error::Status { message, .. } = self else { return false };
+        ["etcdserver: prefix moved", "etcdserver: prefix not ready"]
+            .iter()
+            .any(|start| message.starts_with(start))
+    }
+
     /// True if the error proves that a write has not been applied. A full database does not: the write that raises the
     /// alarm may be applied. Nor does a response that is too large.
     #[must_use]

@@ -1,5 +1,6 @@
-//! Decides whether a failed call is made again. The rules are clientv3's, with one exception: clientv3 also repeats a
-//! write that a server or a balancer has ended with `DeadlineExceeded` or `Canceled`, which can apply it twice.
+//! Decides whether a failed call is made again. The rules are clientv3's, with two exceptions. clientv3 also repeats a
+//! write that a server or a balancer has ended with `DeadlineExceeded` or `Canceled`, which can apply it twice. And it repeats
+//! a read of a prefix that is still being moved to the cluster.
 
 use tonic::Code;
 
@@ -28,6 +29,8 @@ pub(crate) fn decide(rpc: Rpc, error: &Error, login: &Login, endpoints: usize) -
     }
 
     let is_safe = match error {
+        // Repeating it until the deadline would hide the reason.
+        _ if error.is_closed_prefix() => false,
         _ if error.is(EtcdError::NotForLearner) && endpoints > 1 => true,
         Error::Etcd { code, .. } | Error::Status { code, .. } => match code {
             Code::Unavailable => rpc.is_retryable(),

@@ -214,7 +214,7 @@ def test_a_kill_at_every_step(host: Host, pair, victim: str) -> None:
             if victim == "tool-abort":
                 with witness.aborting():
                     code = trap.start(source, prefix, "--abort").wait(PATIENCE)
-                assert (code == 0) == (aborts and number > 0), f"{marker} {is_delivered}: exit code {code}"
+                assert (code == 0) == (aborts and number > 1), f"{marker} {is_delivered}: exit code {code}"
             if not aborts:
                 assert [trap.start(source, prefix, flag).wait(PATIENCE) for flag in ["--yes", "--finish"]] == [0, 0]
 

@@ -58,6 +58,19 @@ impl Cluster {
         })
     }
 
+    /// Reads a part of a span that has been readable as a whole. A move refuses such a part if it lies within the moved prefix.
+    pub(crate) async fn part(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        match self.range(request.clone()).await {
+            Err(error)
+                if matches!(error, Error::Compacted(_))
+                    || error.reported().is_some_and(client::Error::is_closed_prefix) =>
+            {
+                self.ranges_for_move(vec![request]).await.ok().and_then(|mut found| found.pop()).ok_or(error)
+            }
+            read => read,
+        }
+    }
+
     /// Reads ranges at one revision, as `quorate move` does, so that no rule of a move refuses them.
     ///
     /// # Errors

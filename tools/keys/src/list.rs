@@ -8,7 +8,7 @@ use terminal::Raw;
 use crate::{
     cluster::Cluster,
     error::Error,
-    pages::{PAGE_KEYS_FIRST, PAGE_KEYS_MAX, Pages, count},
+    pages::{PAGE_KEYS_FIRST, PAGE_KEYS_MAX, Pages, count, count_part},
     progress::{OnProgress, report},
     window::between,
 };
@@ -103,7 +103,7 @@ pub async fn list(
         }
         let recount = async {
             if let Some((span, folder)) = open {
-                folder.keys = count(cluster, &span, revision).await?.keys;
+                folder.keys = count_part(cluster, &span, revision).await?;
             }
             Ok(())
         };

@@ -59,7 +59,11 @@ impl<'a> Pages<'a> {
 
     async fn read(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         if !self.is_for_move {
-            return self.cluster.range(request).await;
+            return if self.total.is_some() {
+                self.cluster.part(request).await
+            } else {
+                self.cluster.range(request).await
+            };
         }
         let mut pages = self.cluster.ranges_for_move(vec![RangeRequest { revision: 0, ..request }]).await?;
         pages.pop().ok_or(client::Error::UnexpectedEof.into())
@@ -132,6 +136,11 @@ pub async fn count(cluster: &Cluster, span: &KeyRange, revision: i64) -> Result<
         current_revision: header.revision,
         cluster_id: header.cluster_id,
     })
+}
+
+/// Counts the keys in a part of a span that has been read at `revision`.
+pub async fn count_part(cluster: &Cluster, part: &KeyRange, revision: i64) -> Result<u64, Error> {
+    Ok(cluster.part(RangeRequest { count_only: true, ..request(part, revision) }).await?.count as u64)
 }
 
 /// Counts the keys that begin with `prefix` at `revision`, or now if that is 0.

@@ -19,7 +19,11 @@ use session::{
 use terminal::{Progress, argument, name};
 use tokio::task::JoinHandle;
 
-use crate::{operator::Operator, party::Party, steps::Mover};
+use crate::{
+    operator::Operator,
+    party::Party,
+    steps::{Mover, PAUSE_MAX, no_move},
+};
 
 pub static COMMAND: Command<()> = Command {
     long: "Copies the keys of a prefix to another cluster while its clients run, and then switches: the source stops serving the\n\
@@ -49,7 +53,7 @@ static FLAGS: [Flag; 10] = [
     Flag::string("dest-password", "", "password for the target; --dest-user is then only the name"),
 ];
 
-struct Terminal;
+struct Terminal(Shell);
 
 impl Operator for Terminal {
     /// A closed output must not end a move halfway.
@@ -59,6 +63,10 @@ impl Operator for Terminal {
 
     fn warn(&self, line: &str) {
         complain!("Warning: {line}");
+    }
+
+    fn command(&self, words: &str, endpoints: &str) -> String {
+        self.0.line(words, &[endpoints], &[])
     }
 
     fn progress(&self, label: &'static str, total: u64) -> Progress {
@@ -100,10 +108,11 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let mover = Mover {
             source: &source,
             target: target.map(|endpoints| session.destination(&run.flags, endpoints)).transpose()?,
-            operator: &Terminal,
+            operator: &Terminal(Shell::of_caller(&run.flags)),
             has_begun: Cell::new(false),
             is_switching: Cell::new(false),
             is_confirmed: Cell::new(run.flags.bool("yes")),
+            pause_max: Cell::new(PAUSE_MAX),
         };
 
         let signals = Signals::catch().map_err(refused)?;
@@ -120,7 +129,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             },
             () = interruption(signals, &mover.is_switching) => (exit::INTERRUPTED, "interrupted".to_owned()),
         };
-        Err(Failure::new(code, cause + advice(&mover)))
+        Err(Failure::new(code, cause + advice(&mover, aborts || finishes)))
     })
 }
 
@@ -137,6 +146,7 @@ async fn target_endpoints(source: &Party, flags: &Flags) -> Result<Option<Vec<St
     let found = rules.moves.get(Side::Source, &source.prefix);
     match found.filter(|found| found.rule.stage.is_unfinished() || flags.bool("abort")) {
         Some(found) => Ok(Some(split(&found.rule.endpoints))),
+        None if flags.bool("abort") => Err(refused(no_move(source))),
         None => {
             Err(bad_args(format!("{} has no unfinished move; name a target with --to", name(&source.prefix))))
         }
@@ -157,11 +167,12 @@ async fn interruption(mut signals: Signals, is_switching: &Cell<bool>) {
     }
 }
 
-fn advice(mover: &Mover<'_>) -> &'static str {
+fn advice(mover: &Mover<'_>, is_ending: bool) -> &'static str {
     match (mover.is_switching.get(), mover.has_begun.get()) {
         (true, _) => {
             "\nThe switch is not complete, so the prefix may be unavailable. Run the same command again, or add --abort."
         }
+        (_, true) if is_ending => "\nTo go on, run the same command again.",
         (_, true) => {
             "\nTo go on, run the same command again. Until the target serves, --abort gives the move up."
         }

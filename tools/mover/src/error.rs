@@ -4,6 +4,9 @@ use client::{Code, EtcdError};
 use messages::moves::Side;
 use terminal::line;
 
+/// The section on rules that do not fit together.
+pub const RESTORED: &str = "docs/grow.md#if-a-cluster-is-lost-or-restored";
+
 pub type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +34,9 @@ pub fn noun(side: Side) -> &'static str {
 
 fn hint(side: Side, error: &client::Error) -> &'static str {
     match side {
+        Side::Target if *error == client::Error::DeadlineExceeded => {
+            "; if it is running, check --to and the flags --dest-..."
+        }
         _ if !error.is_denied() && !error.lacks_user() => "",
         Side::Source => "; a move needs the role root",
         Side::Target => "; a move needs the role root, and the target's login has the flags --dest-...",

@@ -5,7 +5,7 @@
 //! other process.
 //!
 //! `steps` has the order in which the rules change. `plan` checks a move before it begins, `copier` makes the target's keys
-//! equal to the source's, and `changes` tells it which keys to look at again.
+//! equal to the source's through `writer`, and `rounds` passes it the keys that `changes` has seen change.
 
 mod changes;
 mod command;
@@ -14,6 +14,8 @@ mod error;
 mod operator;
 mod party;
 mod plan;
+mod rounds;
 mod steps;
+mod writer;
 
 pub use command::{COMMAND, run};

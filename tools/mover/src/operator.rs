@@ -9,6 +9,9 @@ pub trait Operator {
 
     fn warn(&self, line: &str);
 
+    /// Returns `words` with the connection flags for `endpoints`, as the operator's shell takes them.
+    fn command(&self, words: &str, endpoints: &str) -> String;
+
     /// Returns the line that counts the keys of a long step.
     fn progress(&self, label: &'static str, total: u64) -> terminal::Progress;
 

@@ -7,14 +7,17 @@ use futures_util::try_join;
 use messages::moves::{REVISION_END, Report, Side, Stage};
 use notation::si_size;
 use proto::{authpb::permission::Type, etcdserverpb as pb, keys::KeyRange};
-use state::{moves::Move, space::NEARLY_FULL_PERCENT};
+use state::{
+    moves::{Move, Moves},
+    space::NEARLY_FULL_PERCENT,
+};
 use terminal::{argument, counted, line, name};
 
 use crate::{
-    copier::{Sizes, taken_lease},
-    error::{Error, Result, noun},
+    error::{Error, RESTORED, Result, noun},
     operator::Operator,
-    party::{Party, Rules},
+    party::{Party, Rules, leases_of},
+    writer::{Sizes, taken_lease},
 };
 
 /// The target's revision is raised this far above the source's, which keeps rising during the copy.
@@ -35,6 +38,10 @@ pub fn check_rules(party: &Party, rules: &Rules, id: u64) -> Result<()> {
             Stage::Moved | Stage::Deleting => {
                 format!("run \"quorate move {} --finish\" there first", argument(&other.prefix))
             }
+            Stage::Arriving => format!(
+                "complete or abort it at its source, {}, or see {RESTORED}",
+                line(&other.rule.endpoints)
+            ),
             _ => "complete or abort it first".into(),
         };
         let (cluster, prefix) = (noun(*side), name(&other.prefix));
@@ -81,7 +88,7 @@ pub async fn check_members(source: &Party, target: &Party) -> Result<(Sizes, Vec
     if to.iter().any(|report| report.compacts_by_revision) {
         return Err(Error::Refused(
             "the target compacts by revision, so raising its revision would discard the history of all its clients; \
-             start its members with --auto-compaction-mode=periodic"
+             start its members with --auto-compaction-mode=periodic and a retention such as --auto-compaction-retention=10m"
                 .into(),
         ));
     }
@@ -89,14 +96,20 @@ pub async fn check_members(source: &Party, target: &Party) -> Result<(Sizes, Vec
 }
 
 /// Reads the whole prefix, checks that the target can take it, and tells the operator what will happen.
-pub async fn present(source: &Party, target: &Party, operator: &dyn Operator) -> Result<()> {
+pub async fn present(source: &Party, target: &Party, moves: &Moves, operator: &dyn Operator) -> Result<()> {
     let (sizes, members) = check_members(source, target).await?;
     let (total, existing) = try_join!(source.count(), target.count())?;
     let prefix = name(&source.prefix);
     if existing > 0 {
         return Err(Error::Refused(format!(
-            "the target has {} under {prefix} already; check that --to names another cluster, or delete them there",
+            "the target has {} under {prefix} already, and a move merges nothing; check that --to names the right cluster, \
+             or see {RESTORED}",
             counted(existing, "key")
+        )));
+    }
+    if total == 0 {
+        return Err(Error::Refused(format!(
+            "the source has no key under {prefix}; check its spelling and its first slash"
         )));
     }
 
@@ -114,10 +127,10 @@ pub async fn present(source: &Party, target: &Party, operator: &dyn Operator) ->
                 )));
             }
             room.add(&row.key, &row.value, true);
-            leases.extend(Some(row.lease).filter(|id| *id != 0));
             (count, bytes, cost) =
                 (count + 1, bytes + size as u64, cost + state::put_cost(&row.key, &row.value));
         }
+        leases.extend(leases_of(page));
         progress.set(count, total);
     }
     drop(progress);
@@ -138,8 +151,13 @@ pub async fn present(source: &Party, target: &Party, operator: &dyn Operator) ->
         si_size(bytes),
         counted(leases.len() as u64, "lease"),
     ));
-    if count == 0 {
-        operator.warn(&format!("{prefix} has no keys; check its spelling and its first slash."));
+    let has_left =
+        |it: &&Move| it.prefix.starts_with(&source.prefix) && moves.deciding(&it.prefix, b"") == Some(it);
+    for Move { prefix, rule, .. } in moves.iter().filter(has_left).filter(|it| it.rule.stage.is_closed()) {
+        let (prefix, endpoints) = (name(prefix), line(&rule.endpoints));
+        operator.warn(&format!(
+            "{prefix} stays at {endpoints}. The target will show it as empty to a client that asks there."
+        ));
     }
     if !source.prefix.ends_with(b"/") {
         operator.warn(&format!("{prefix} does not end with a slash, so it also covers every longer name."));

@@ -7,32 +7,34 @@
 //!
 //! After an error, a call may or may not have had its effect. So each attempt starts from the rules that it finds.
 
-use std::{cell::Cell, collections::BTreeSet, time::Duration};
+use std::{cell::Cell, time::Duration};
 
-use client::{Config, EtcdError, method};
-use futures_util::{StreamExt as _, TryStreamExt as _, stream, try_join};
+use client::Config;
+use futures_util::try_join;
 use messages::moves::{Report, Rule, Side, Stage};
-use proto::{etcdserverpb::LeaseRevokeRequest, keys::KeyRange};
+use proto::keys::KeyRange;
 use state::moves::Move;
 use terminal::{argument, counted, line, name};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    changes::Changes,
-    copier::{Copier, LEASES_IN_FLIGHT, difference},
-    error::{Error, Result, noun},
+    copier::{Copier, difference},
+    error::{Error, RESTORED, Result, noun},
     operator::Operator,
-    party::{Claim, Party, Rules, delete},
-    plan::{self, HEADROOM},
+    party::{Claim, Held, Party, Rules, delete, leases_of},
+    plan,
+    rounds::{Rounds, is_outgrown},
+    writer::Writer,
 };
 
 /// The tool gives up after this many failed attempts in a row. One that has lasted [`LONG_ATTEMPT`] starts the count again.
 const ATTEMPTS_MAX: u32 = 20;
 const LONG_ATTEMPT: Duration = Duration::from_secs(600);
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
-/// The copy has caught up when a round of changes takes less than this time, or has at most this many keys.
-const SHORT_ROUND: Duration = Duration::from_millis(150);
-const FEW_KEYS: usize = 32;
+/// The source opens again if its last changes take longer than this, or than [`PAUSE_ROUND_TRIPS`] calls to each cluster.
+/// The limit doubles each time, so that a slow cluster switches in the end.
+pub const PAUSE_MAX: Duration = Duration::from_millis(800);
+const PAUSE_ROUND_TRIPS: u32 = 10;
 /// The pause between two rounds while the operator decides, and between two questions to the members.
 const POLL_PAUSE: Duration = Duration::from_millis(50);
 /// The time that the members get to take a raft snapshot.
@@ -48,23 +50,7 @@ pub struct Mover<'a> {
     /// True while the source may be fenced and the target may not serve, so that nobody serves the prefix.
     pub is_switching: Cell<bool>,
     pub is_confirmed: Cell<bool>,
-}
-
-/// A rule as this process has last written it.
-struct Held {
-    rule: Rule,
-    claim: Claim,
-}
-
-impl Held {
-    fn of(found: &Move) -> Held {
-        Held { rule: found.rule.clone(), claim: Claim(found.revision) }
-    }
-
-    async fn advance(&self, party: &Party, stage: Stage) -> Result<Held> {
-        let rule = Rule { stage, ..self.rule.clone() };
-        Ok(Held { claim: party.advance(self.claim, &rule).await?, rule })
-    }
+    pub pause_max: Cell<Duration>,
 }
 
 impl Mover<'_> {
@@ -89,9 +75,11 @@ impl Mover<'_> {
         Party::connect(Side::Target, self.source.prefix.clone(), config, self.source.cluster.timeout).await
     }
 
-    /// Returns the target's rule of the move that has this ID.
+    /// Returns the target's rule of the move that has this ID. If the prefix has left the target again, returns that rule.
     fn arrival<'r>(&self, rules: &'r Rules, id: u64) -> Option<&'r Move> {
-        rules.moves.get(Side::Target, &self.source.prefix).filter(|found| found.rule.id == id)
+        let found = rules.moves.get(Side::Target, &self.source.prefix).filter(|found| found.rule.id == id)?;
+        let deciding = rules.moves.deciding(&self.source.prefix, self.source.range().range_end());
+        deciding.filter(|it| it.revision > found.revision && it.rule.stage.is_closed()).or(Some(found))
     }
 
     /// Begins or resumes the move, up to the switch.
@@ -110,7 +98,7 @@ impl Mover<'_> {
         let arriving = arrival.filter(|found| found.rule.stage == Stage::Arriving);
         let moved = match (departure, stage(departure), stage(arrival)) {
             (Some(found), Some(Stage::Fenced), Some(Stage::Arrived)) => {
-                Held::of(found).advance(source, Stage::Moved).await?
+                source.advance(&Held::of(found), Stage::Moved).await?
             }
             (Some(found), Some(Stage::Moved | Stage::Deleting | Stage::Finished), Some(Stage::Arrived)) => {
                 Held::of(found)
@@ -131,6 +119,7 @@ impl Mover<'_> {
             name(&source.prefix),
             line(&moved.rule.endpoints)
         ));
+        self.operator.tell("The target's revision may have risen, so an older snapshot of it needs a higher --bump-revision. Save a new one.");
         try_join!(self.settle(source), self.settle(target)).map(drop)
     }
 
@@ -144,23 +133,30 @@ impl Mover<'_> {
     ) -> Result<(Held, Held)> {
         let source = self.source;
         let id = arriving.or(departure).map_or_else(|| fastrand::u64(..1 << 53), |found| found.rule.id);
-        let copying = Rule { id, stage: Stage::Copying, endpoints: target.endpoints(), base: 0 };
+        let copying = Rule { id, stage: Stage::Copying, endpoints: target.endpoints(), base: 0, created: 0 };
         if departure.is_none() || arriving.is_none() {
             plan::check_rules(source, ours, id)?;
             plan::check_rules(target, theirs, id)?;
         }
-        let begin = async || match departure {
-            Some(found) => source.advance(Claim(found.revision), &copying).await,
-            None => source.begin(ours, &copying).await,
+        let begin = async || match departure.map(Held::of) {
+            Some(Held { rule, claim }) => {
+                source
+                    .advance(
+                        &Held { rule: Rule { created: rule.created, ..copying.clone() }, claim },
+                        Stage::Copying,
+                    )
+                    .await
+            }
+            None => source.begin(ours, copying.clone()).await,
         };
 
-        let (from, to) = if let Some(found) = arriving {
+        if let Some(found) = arriving {
             self.has_begun.set(true);
             let mut to = Held::of(found);
             if is_outgrown(to.rule.base, ours.revision) {
                 to.rule.base = plan::choose_base(ours, theirs).unwrap_or(to.rule.base);
             }
-            let to = to.advance(target, Stage::Arriving).await?;
+            let to = target.advance(&to, Stage::Arriving).await?;
             let from = begin().await?;
             self.is_switching.set(false);
             self.operator.tell(&format!(
@@ -168,36 +164,37 @@ impl Mover<'_> {
                 name(&source.prefix),
                 line(target.endpoints())
             ));
-            (from, to)
+            Ok((from, to))
         } else {
             if let Some(found) = departure.filter(|found| found.rule.endpoints != copying.endpoints) {
                 return Err(mismatch(found, None));
             }
             let base = plan::choose_base(ours, theirs)?;
-            plan::present(source, target, self.operator).await?;
+            plan::present(source, target, &ours.moves, self.operator).await?;
             self.has_begun.set(true);
             let from = begin().await?;
-            let rule = Rule { id, stage: Stage::Arriving, endpoints: source.endpoints(), base };
-            (from, Held { claim: target.begin(theirs, &rule).await?, rule })
-        };
-        Ok((Held { rule: copying, claim: from }, to))
+            let rule = Rule { id, stage: Stage::Arriving, endpoints: source.endpoints(), base, created: 0 };
+            Ok((from, target.begin(theirs, rule).await?))
+        }
     }
 
     /// Copies, compares and switches. Returns the source's last rule.
     async fn transfer(&self, target: &Party, from: Held, to: Held) -> Result<Held> {
         let (source, operator) = (self.source, self.operator);
         let (sizes, _) = plan::check_members(source, target).await?;
-        let copier = Copier { source, target, claim: to.claim, base: to.rule.base, sizes };
-        let mut rounds =
-            Rounds { copier: &copier, changes: Changes::follow(source, from.claim.0), reached: from.claim.0 };
-        check_base(to.rule.base, from.claim.0)?;
+        let writer = Writer { source, target: &target.pinned().await?, claim: to.claim, sizes };
+        let mut rounds = Rounds::new(Copier { writer, base: to.rule.base }, from.claim.0)?;
 
         let (started, total) = (Instant::now(), source.count().await?);
-        copier.reconcile(source.range(), rounds.reached, &mut operator.progress("copying", total)).await?;
+        rounds
+            .copier
+            .reconcile(source.range(), rounds.reached, &mut operator.progress("copying", total))
+            .await?;
         operator.tell(&format!("Copied {} in {:.1?}.", counted(total, "key"), started.elapsed()));
 
         rounds.catch_up(operator).await?;
-        let differing = copier
+        let differing = rounds
+            .copier
             .reconcile(source.range(), rounds.reached, &mut operator.progress("comparing", total))
             .await?;
         differing.map_or(Ok(()), |key| Err(difference(&key)))?;
@@ -210,6 +207,9 @@ impl Mover<'_> {
         if members.iter().any(|member| member.revision < to.claim.0) {
             return Err(Error::Passing("a member of the target lags behind".into()));
         }
+        let asked_at = Instant::now();
+        try_join!(source.revision(), writer.target.revision())?;
+        self.pause_max.update(|pause| pause.max(asked_at.elapsed() * PAUSE_ROUND_TRIPS));
         rounds.catch_up(operator).await?;
         self.switch(rounds, from, to).await
     }
@@ -234,13 +234,17 @@ impl Mover<'_> {
     }
 
     async fn switch(&self, mut rounds: Rounds<'_>, from: Held, to: Held) -> Result<Held> {
-        let Copier { source, target, .. } = *rounds.copier;
+        let Writer { source, target, .. } = rounds.copier.writer;
         let started = Instant::now();
         self.is_switching.set(true);
-        let fenced = from.advance(source, Stage::Fenced).await?;
+        let fenced = source.advance(&from, Stage::Fenced).await?;
 
-        let arrived = match rounds.last(fenced.claim.0).await {
-            Ok(()) => match to.advance(target, Stage::Arrived).await {
+        let copied = timeout(self.pause_max.get(), rounds.last(fenced.claim.0)).await.unwrap_or_else(|_| {
+            let pause = self.pause_max.replace(2 * self.pause_max.get());
+            Err(Error::Passing(format!("the last changes have taken over {pause:.1?}")))
+        });
+        let arrived = match copied {
+            Ok(()) => match target.advance(&to, Stage::Arrived).await {
                 Err(error @ Error::Call(..)) => return Err(error),
                 arrived => arrived,
             },
@@ -248,12 +252,12 @@ impl Mover<'_> {
         };
         if let Err(error) = arrived {
             // The target certainly does not serve, so the clients need not wait until it can be reached again.
-            self.is_switching.set(fenced.advance(source, Stage::Copying).await.is_err());
+            self.is_switching.set(source.advance(&fenced, Stage::Copying).await.is_err());
             return Err(error);
         }
 
         let paused = started.elapsed().as_millis();
-        let moved = fenced.advance(source, Stage::Moved).await?;
+        let moved = source.advance(&fenced, Stage::Moved).await?;
         self.operator.tell(&format!(
             "Switched at the source's revision {}. Writes paused for {paused} ms.",
             fenced.claim.0
@@ -266,43 +270,39 @@ impl Mover<'_> {
         let source = self.source;
         let ours = source.rules().await?;
         let found = ours.moves.get(Side::Source, &source.prefix).ok_or_else(|| no_move(source))?;
-        match found.rule.stage {
-            Stage::Copying => _ = Held::of(found).advance(source, Stage::Aborted).await?,
-            Stage::Fenced | Stage::Aborted => {}
-            _ => return Err(self.too_late(found)),
+        let (mut from, is_fenced) = (Held::of(found), found.rule.stage == Stage::Fenced);
+        if !matches!(found.rule.stage, Stage::Copying | Stage::Fenced | Stage::Aborted) {
+            return Err(self.too_late(found));
         }
 
-        let is_fenced = found.rule.stage == Stage::Fenced;
-        self.is_switching.set(is_fenced);
         let target = &self.connect_target().await?;
         let theirs = target.rules().await?;
+        let copy = match self.arrival(&theirs, found.rule.id).map(|it| (it, it.rule.stage)) {
+            Some((arriving, Stage::Arriving)) => Some(Held::of(arriving)),
+            Some((_, Stage::Aborted)) => None,
+            None if !is_fenced && found.rule.endpoints == target.endpoints() => None,
+            Some((_, Stage::Arrived)) if is_fenced => return Err(self.too_late(found)),
+            other => return Err(mismatch(found, other.map(|(_, stage)| stage))),
+        };
+
         self.has_begun.set(true);
-        let arrival = self.arrival(&theirs, found.rule.id);
-        let copy = match arrival.map(|it| (it, it.rule.stage)) {
-            Some((arriving, Stage::Arriving)) => {
-                Some(Held::of(arriving).advance(target, Stage::Arriving).await?)
-            }
-            Some((_, Stage::Arrived)) => {
-                self.is_switching.set(false);
-                return Err(if is_fenced {
-                    self.too_late(found)
-                } else {
-                    mismatch(found, Some(Stage::Arrived))
-                });
-            }
-            None if is_fenced || found.rule.endpoints != target.endpoints() => {
-                return Err(mismatch(found, None));
-            }
-            _ => None,
+        self.is_switching.set(is_fenced);
+        let copy = match copy {
+            Some(copy) => Some(target.advance(&copy, Stage::Arriving).await?),
+            None => None,
         };
         if is_fenced {
-            Held::of(found).advance(source, Stage::Aborted).await?;
+            from = source.advance(&from, Stage::Copying).await?;
             self.is_switching.set(false);
         }
 
+        // The source shows the move as unfinished until the copy is gone.
         if let Some(copy) = copy {
             self.clear(target, copy.claim).await?;
-            copy.advance(target, Stage::Aborted).await?;
+            target.advance(&copy, Stage::Aborted).await?;
+        }
+        if from.rule.stage != Stage::Aborted {
+            source.advance(&from, Stage::Aborted).await?;
         }
         self.operator.tell(&format!(
             "Aborted. The source serves {}, and the target has no copy.",
@@ -343,41 +343,28 @@ impl Mover<'_> {
             source.reports().await?.answers.into_iter().map(|(_, report)| report).collect();
         source.refuse_shared_lease(&reports)?;
         self.has_begun.set(true);
-        let deleting = Held::of(found).advance(source, Stage::Deleting).await?;
+        let deleting = source.advance(&Held::of(found), Stage::Deleting).await?;
         self.clear(source, deleting.claim).await?;
-        deleting.advance(source, Stage::Finished).await?;
+        source.advance(&deleting, Stage::Finished).await?;
         self.operator.tell(&format!(
             "Finished. The source has no keys under {prefix}; its next compaction frees their space."
         ));
         self.settle(source).await
     }
 
-    /// Deletes the prefix's keys, a page at a time. At the source it revokes their leases, which could otherwise be renewed.
+    /// Deletes the prefix's keys and leases, a page at a time. The source's leases go first, since one without keys can be renewed.
     async fn clear(&self, party: &Party, claim: Claim) -> Result<()> {
         let mut reader = party.reader(party.range(), true);
         let mut progress = self.operator.progress("deleting", party.count().await?);
         while let page @ [first, ..] = &reader.page().await?[..] {
-            let leases: BTreeSet<i64> = page.iter().map(|row| row.lease).filter(|id| *id != 0).collect();
-            if party.side == Side::Source && !leases.is_empty() {
-                party.write(claim, Vec::new()).await?;
-                let revoke =
-                    async |id| match party.call(&method::LEASE_REVOKE, LeaseRevokeRequest { id }).await {
-                        Err(Error::Call(_, error)) if error.is(EtcdError::LeaseNotFound) => Ok(()),
-                        // That member has yet to apply the rule.
-                        Err(Error::Call(_, error)) if error.is_refusal() => {
-                            Err(Error::Passing(line(error.to_string())))
-                        }
-                        revoked => revoked.map(drop),
-                    };
-                stream::iter(leases)
-                    .map(revoke)
-                    .buffer_unordered(LEASES_IN_FLIGHT)
-                    .try_collect::<()>()
-                    .await?;
+            if party.side == Side::Source {
+                party.revoke(claim, leases_of(page)).await?;
             }
-
             let end = [&page[page.len() - 1].key[..], b"\0"].concat();
             party.write(claim, vec![delete(&KeyRange::new(first.key.clone(), end.into()))]).await?;
+            if party.side == Side::Target {
+                party.release(claim, leases_of(page)).await?;
+            }
             progress.add(page.len() as u64);
         }
         Ok(())
@@ -396,105 +383,47 @@ impl Mover<'_> {
             }
         };
 
+        let mut is_told = false;
         loop {
-            match waiting().await {
-                Err(error) if error.is_passing() && started.elapsed() < SETTLE_TIMEOUT => {
-                    sleep(POLL_PAUSE).await
-                }
-                Err(error) => {
-                    return Err(Error::Refused(format!(
-                        "each member of the {} needs a raft snapshot before Go etcd may replace it, but {error}",
-                        noun(party.side)
-                    )));
-                }
-                Ok(()) => return Ok(()),
+            let Err(error) = waiting().await else { return Ok(()) };
+            let cluster = noun(party.side);
+            if !error.is_passing() || started.elapsed() > SETTLE_TIMEOUT {
+                return Err(Error::Refused(format!(
+                    "Go etcd must not replace a member of the {cluster} until each has taken a raft snapshot; {error}"
+                )));
             }
+            if started.elapsed() > party.cluster.timeout && !std::mem::replace(&mut is_told, true) {
+                self.operator
+                    .warn(&format!("waiting for a raft snapshot on each member of the {cluster}; {error}."));
+            }
+            sleep(POLL_PAUSE).await;
         }
     }
 
     fn too_late(&self, found: &Move) -> Error {
-        let (prefix, source, target) =
-            (argument(&found.prefix), argument(self.source.endpoints()), argument(&found.rule.endpoints));
+        let (source, target) = (self.source.endpoints(), &found.rule.endpoints);
+        let command = |flags: String, at| {
+            format!(
+                "{} -- {}",
+                self.operator.command(&format!("quorate move {flags}"), at),
+                argument(&found.prefix)
+            )
+        };
+        let commands = [
+            (found.rule.stage == Stage::Fenced)
+                .then(|| command(format!("--to {}", argument(target)), &source)),
+            (found.rule.stage != Stage::Finished).then(|| command("--finish".into(), &source)),
+            Some(command(format!("--to {}", argument(&source)), target)),
+        ];
+        let commands: Vec<String> = commands.into_iter().flatten().collect();
         Error::Refused(format!(
-            "the move cannot be aborted, because the target serves the prefix. To move it back, run these commands with the \
-             flags for each cluster's login:\n  \
-             quorate move {prefix} --endpoints {source} --to {target}\n  \
-             quorate move {prefix} --endpoints {source} --finish\n  \
-             quorate move {prefix} --endpoints {target} --to {source}"
+            "the move cannot be aborted, because the target serves the prefix. To move it back, run this with each cluster's login:\n  {}",
+            commands.join("\n  ")
         ))
     }
 }
 
-/// Copies the source's changes, a round at a time.
-struct Rounds<'a> {
-    copier: &'a Copier<'a>,
-    changes: Changes,
-    /// The target has all changes up to this revision of the source.
-    reached: i64,
-}
-
-impl Rounds<'_> {
-    /// Copies the changes up to at least `revision`. Returns the number of their keys.
-    async fn next(&mut self, revision: i64) -> Result<usize> {
-        let (changes, until) = self.changes.take(revision).await?;
-        let count = changes.len();
-        self.copier.copy(changes, self.reached, until).await?;
-        self.reached = until;
-        Ok(count)
-    }
-
-    async fn catch_up(&mut self, operator: &dyn Operator) -> Result<()> {
-        let mut progress = operator.progress("copying changes", 0);
-        loop {
-            let started = Instant::now();
-            let count = self.next(self.copier.source.revision().await?).await?;
-            if count <= FEW_KEYS || started.elapsed() < SHORT_ROUND {
-                return Ok(());
-            }
-            progress.add(count as u64);
-        }
-    }
-
-    /// Copies the changes up to the fence, and checks that the target may serve.
-    async fn last(&mut self, fence: i64) -> Result<()> {
-        let Copier { source, target, base, .. } = *self.copier;
-        check_base(base, fence)?;
-        self.next(fence).await?;
-
-        // The source's leader must renew no lease after the target's has restarted it.
-        let (count, copies, (), (), from, to) = try_join!(
-            source.count(),
-            target.count(),
-            source.await_leader(),
-            target.await_leader(),
-            source.current_report(fence),
-            target.current_report(target.revision().await?),
-        )?;
-        source.refuse_shared_lease(&[from])?;
-        target.refuse_shared_lease(&[to])?;
-        if count != copies {
-            return Err(Error::Passing(format!(
-                "the source has {}, but the target has {copies}",
-                counted(count, "key")
-            )));
-        }
-        Ok(())
-    }
-}
-
-/// True if the source's revision has used up half of the target's lead. Wider reads see it rise even after the switch.
-fn is_outgrown(base: i64, revision: i64) -> bool {
-    revision + HEADROOM / 2 > base
-}
-
-fn check_base(base: i64, revision: i64) -> Result<()> {
-    match is_outgrown(base, revision) {
-        true => Err(Error::Passing("the source's revision has come too close to the target's".into())),
-        false => Ok(()),
-    }
-}
-
-fn no_move(source: &Party) -> Error {
+pub fn no_move(source: &Party) -> Error {
     Error::Refused(format!(
         "the source has no move of {}; \"quorate limit list\" shows the unfinished ones",
         name(&source.prefix)
@@ -504,7 +433,7 @@ fn no_move(source: &Party) -> Error {
 /// The error for rules that no step leads to: `--to` names another cluster, or one of the two was restored from a backup.
 fn mismatch(departure: &Move, arrival: Option<Stage>) -> Error {
     Error::Refused(format!(
-        "at the source, the move of {} to {} is {}, but {}; check --to, or see docs/grow.md#if-a-cluster-is-lost-or-restored",
+        "at the source, the move of {} to {} is {}, but {}; check --to, or see {RESTORED}",
         name(&departure.prefix),
         line(&departure.rule.endpoints),
         departure.rule.stage.name(),

@@ -18,14 +18,15 @@ fn a_prefix_moves_with_its_locks_and_comes_back() {
     for (key, lease) in ["z", "a", "m"].into_iter().zip(&leases) {
         a.expect(&format!("put /t/lock/{key} x --lease {lease} @1"), 0, "OK");
     }
-    a.prepare(&["put /t/k v", "put /u kept"]);
+    let ended = grant(&a, 600);
+    a.prepare(&[&format!("put /t/k v --lease {ended}"), "put /u kept"]);
     let there = format!("move /t/ --to {} @1", endpoint(&b));
 
     a.expect(&there, 1, "In a script, add --yes");
     a.expect("limit list @1", 0, "/t/ is being copied to unix:");
     b.expect("doctor @1", 1, "move-unfinished");
     a.expect("move /t/ --finish @1", 1, "is not complete");
-    a.prepare(&["put /t/new v", "del /t/k"]);
+    a.prepare(&["put /t/new v", &format!("lease revoke {ended}")]);
     a.expect("move /t/ --yes @1", 0, "The target serves /t/");
 
     let listed = b.expect("get /t/ --prefix --keys-only --sort-by CREATE @1", 0, "/t/new");
@@ -34,9 +35,11 @@ fn a_prefix_moves_with_its_locks_and_comes_back() {
         ["/t/lock/z", "/t/lock/a", "/t/lock/m", "/t/new"]
     );
     b.expect(&format!("lease timetolive --keys {} @1", leases[0]), 0, "TTL(600s)");
+    b.expect("lease list @1", 0, "found 3 leases");
     assert!(b.revision(1) > a.revision(1));
     a.expect("get /t/new @1", 1, &format!("is now served by the cluster at {}", endpoint(&b)));
     a.expect(&there, 0, "The target serves /t/");
+    a.expect("ls / @1", 0, "t/");
     a.expect("move /t/ --abort @1", 1, "To move it back");
 
     let back = format!("move /t/ --yes --to {} @1", endpoint(&a));
@@ -46,6 +49,7 @@ fn a_prefix_moves_with_its_locks_and_comes_back() {
     a.expect("lease list @1", 0, "found 0 leases");
     assert!(!a.expect("limit list @1", 0, "").contains("Warning"));
     b.expect(&back, 0, "The target serves /t/");
+    a.expect("move /t/ --finish @1", 0, "is finished already");
     a.expect("get /t/new --print-value-only @1", 0, "v");
 
     let audit = std::fs::read_to_string(b.dir().join("audit.log")).unwrap();
@@ -57,16 +61,19 @@ fn a_prefix_moves_with_its_locks_and_comes_back() {
 #[test]
 fn an_aborted_move_leaves_no_copy() {
     let (mut a, b) = (Site::new(1, ""), Site::new(1, ""));
-    a.prepare(&["put /t/k v"]);
-    a.expect("move /t/ --abort @1", 128, "has no unfinished move");
+    a.prepare(&[&format!("put /t/k v --lease {}", grant(&a, 600))]);
+    a.expect("move /t/ --abort @1", 1, "the source has no move of /t/");
     a.expect(&format!("move /t/ --to {} @1", endpoint(&b)), 1, "It has 1 key with 5 B");
     a.kill(&[1]);
     a.start(1, "");
     a.until("limit list @1", 0, "is being copied");
 
+    a.expect(&format!("move /t/ --abort --to {} @1", endpoint(&a)), 1, "the target does not know it");
+    a.expect("limit list @1", 0, "is being copied");
     a.expect("move /t/ --abort @1", 0, "Aborted");
     a.expect("put /t/k w @1", 0, "OK");
     b.expect("get /t/ --prefix --count-only -w fields @1", 0, "\"Count\" : 0");
+    b.expect("lease list @1", 0, "found 0 leases");
 }
 
 #[test]
@@ -88,6 +95,7 @@ fn the_plan_refuses_and_writes_nothing() {
             "/t/",
             "compacts by revision",
         ),
+        ("", "get k", "t/", "the source has no key under t/"),
         ("", "get k", "/s/", "has keys both under /s/ and outside it"),
     ] {
         let b = Site::new(1, flags);
@@ -107,4 +115,21 @@ fn the_target_has_its_own_login() {
     let line = format!("move /t/ --yes --to {} @1", endpoint(&b));
     a.expect(&line, 1, "the target's login has the flags --dest-");
     a.expect(&format!("{line} --dest-user root:secret"), 0, "No role of the target but root covers /t/");
+}
+
+#[test]
+fn a_full_cluster_can_move_a_prefix_away_and_abort_an_arrival() {
+    let [a, b] = [(); 2].map(|()| Site::new(1, "--quota-backend-bytes 1000000 --quorate-defrag=false"));
+    let fill = |site: &Site| {
+        site.until(&format!("put /other {} @1", "x".repeat(100_000)), 1, "database space exceeded")
+    };
+    a.prepare(&["put /t/k v", "put /u/k v"]);
+    fill(&a);
+    a.expect(&format!("move /t/ --yes --to {} @1", endpoint(&b)), 0, "The target serves");
+    a.expect("move /t/ --finish @1", 0, "Finished");
+
+    a.expect(&format!("move /u/ --to {} @1", endpoint(&b)), 1, "add --yes");
+    fill(&b);
+    a.expect("move /u/ --abort @1", 0, "Aborted");
+    a.expect("put /u/k w @1", 1, "database space exceeded");
 }

@@ -106,6 +106,7 @@ impl Site {
             "limit ",
             "undo ",
             "move ",
+            "ls ",
             "doctor",
         ]
         .iter()

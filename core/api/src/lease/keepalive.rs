@@ -21,6 +21,7 @@ use prost::Message;
 use proto::etcdserverpb as pb;
 use state::{auth::Access, kv::HeaderFields, lease::Renewal};
 use std::{collections::VecDeque, mem};
+use units::Time;
 
 /// Maximum number of unanswered requests per stream. The stream fails if its client sends more. A client may renew all its
 /// leases at once, and all those requests queue up while the leader confirms its leadership.
@@ -32,6 +33,9 @@ const UNCHARGED_MAX: usize = 64;
 /// Limits the lease renewals that a follower forwards in one request: at most this factor times the number that the leader
 /// answered in its last response. A Go leader answers only one renewal per request, so long batches would be wasted on it.
 const FORWARD_GROWTH: usize = 64;
+
+/// The renewal of a moved lease waits this long for the requests that its client has sent along with it.
+const BURST_MS: u64 = 50;
 
 /// A request to renew a lease.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +58,8 @@ pub struct Stream {
     oldest: Progress,
     /// Maximum number of queued requests that are forwarded to the leader along with the oldest one.
     further_max: usize,
+    /// True once the renewal of an ordinary lease has waited behind that of a moved one.
+    is_mixed: bool,
     _lasting: Lasting,
 }
 
@@ -67,6 +73,8 @@ struct Progress {
     /// newer than the renewal.
     header: Option<(HeaderFields, i64)>,
     has_waited_for_apply: bool,
+    /// When the request was first found to be for a moved lease.
+    refused_at: Option<Time>,
 }
 
 /// What a ReadIndex round must establish before a lease renewal can be answered.
@@ -90,8 +98,8 @@ impl Proof {
 
 pub enum StreamState {
     Open,
-    /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn of the main loop, by which
-    /// time the lease may be revoked.
+    /// The lease of the oldest request has expired or moved. Call [`Stream::retry`] after the next turn of the main loop, by
+    /// which time the lease may be revoked.
     AwaitsRevocation,
     /// The oldest request waits for a ReadIndex round. Call [`Stream::retry`] once [`Proof::is_pending`] is false.
     AwaitsProof(Proof),
@@ -110,6 +118,7 @@ impl Stream {
             charge: None,
             oldest: Progress::default(),
             further_max: FURTHER_MAX,
+            is_mixed: false,
             _lasting: lasting,
         }
     }
@@ -262,7 +271,8 @@ impl Stream {
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
                 Renewal::NotPrimary => self.forward(lease, env),
                 Renewal::Expired => return Ok(StreamState::AwaitsRevocation),
-                Renewal::Refused(reject) => return Err(env.status_of(&reject)),
+                Renewal::Refused(_) if self.is_mixed => self.respond(0, env),
+                Renewal::Refused(reject) => return self.refuse(&reject, env),
                 Renewal::ClearCheckpoint => {
                     let request_id = env.member.clear_checkpoint(lease).map_err(status::of_refused)?;
                     env.wait_for_proposal(request_id, self.id, next, env.server_deadline());
@@ -270,6 +280,21 @@ impl Stream {
             }
         }
         Ok(StreamState::Open)
+    }
+
+    /// Handles the renewal of a moved lease. Only an error can name the lease's new cluster, but it ends the stream, and the
+    /// leases behind this one would expire. So if there are any, the moved lease is reported as gone.
+    #[cold]
+    fn refuse(&mut self, reject: &state::Reject, env: &mut Env<'_>) -> Result<StreamState, Status> {
+        if env.now >= *self.oldest.refused_at.get_or_insert(env.now) + BURST_MS {
+            let state = env.member.state();
+            self.is_mixed =
+                self.queue.iter().any(|it| state.moves().check_renewal(state.leases(), it.lease).is_ok());
+            if !self.is_mixed {
+                return Err(env.status_of(reject));
+            }
+        }
+        Ok(StreamState::AwaitsRevocation)
     }
 
     /// Forwards the stream's oldest renewal to the leader, in one batch with those queued behind it. The batch ends before

@@ -4,6 +4,7 @@ use crate::{
     DENIED, LEASE,
     cluster::{Cluster, FOLLOWER, HEARTBEAT_MS, LEADER},
     cluster_with_users,
+    leases::{renew_at_once, renewals},
     load::put,
 };
 use call::CallId;
@@ -35,18 +36,29 @@ fn movers(put: pb::PutRequest, holds: bool) -> pb::TxnRequest {
     )
 }
 
-fn rule(prefix: &str, stage: Stage) -> pb::PutRequest {
-    let side = if matches!(stage, Stage::Arriving | Stage::Arrived) { Side::Target } else { Side::Source };
-    let rule = Rule { id: side as u64, stage, endpoints: "b:2379".into(), base: BASE };
-    pb::PutRequest {
-        key: side.key(prefix.as_bytes()).into(),
-        value: rule.value().into(),
-        ..Default::default()
-    }
+fn side(stage: Stage) -> Side {
+    if matches!(stage, Stage::Arriving | Stage::Arrived) { Side::Target } else { Side::Source }
+}
+
+/// A rule that takes effect only in a key that was created at this revision.
+fn rule(prefix: &str, stage: Stage, created: i64) -> pb::PutRequest {
+    let rule = Rule { id: side(stage) as u64, stage, endpoints: "b:2379".into(), base: BASE, created };
+    let key = side(stage).key(prefix.as_bytes()).into();
+    pb::PutRequest { key, value: rule.value().into(), ..Default::default() }
+}
+
+fn set_for(cluster: &mut Cluster, prefix: &str, stage: Stage) {
+    let found =
+        state(cluster, LEADER).moves().get(side(stage), prefix.as_bytes()).map(|found| found.rule.created);
+    let created = found.unwrap_or_else(|| {
+        cluster.write("Txn", &movers(rule(prefix, stage, 0), true));
+        state(cluster, LEADER).revision()
+    });
+    cluster.write("Txn", &movers(rule(prefix, stage, created), true));
 }
 
 fn set(cluster: &mut Cluster, stage: Stage) {
-    cluster.write("Txn", &movers(rule("/a/", stage), true));
+    set_for(cluster, "/a/", stage);
 }
 
 fn call(cluster: &mut Cluster, method: &str, request: &impl Message) -> Result<(), String> {
@@ -167,6 +179,22 @@ fn a_lagging_member_renews_no_moved_lease() {
 }
 
 #[test]
+fn a_moved_lease_costs_no_other_on_its_stream() {
+    let mut cluster = leased(100);
+    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: 8, ttl: 100 });
+    set(&mut cluster, Stage::Moved);
+    let call = cluster.send(
+        LEADER,
+        "root",
+        "LeaseKeepAlive",
+        pb::LeaseKeepAliveRequest { id: LEASE }.encode_to_vec(),
+    );
+    renew_at_once(&mut cluster, LEADER, call, [LEASE, 8, LEASE].into_iter());
+    pass(&mut cluster, 1);
+    assert_eq!(renewals(&cluster, call), [(LEASE, 0), (LEASE, 0), (8, 100), (LEASE, 0)]);
+}
+
+#[test]
 fn a_frozen_lease_outlasts_its_ttl_and_then_starts_afresh() {
     for stages in [[Stage::Arriving, Stage::Arrived], [Stage::Fenced, Stage::Aborted]] {
         let mut cluster = leased(5);
@@ -191,6 +219,8 @@ fn a_watch_ends_at_the_fence_and_a_wider_one_goes_on() {
 
     let again = watch(&mut cluster, "/a/k", 0);
     assert_eq!(last_response(&cluster, again).cancel_reason, SWITCHING);
+    let repeated = watch(&mut cluster, "/a/k", 0);
+    assert_eq!(last_response(&cluster, repeated).compact_revision, state(&cluster, LEADER).revision());
     cluster.write("Put", &put("/b", 1));
     assert_eq!(last_response(&cluster, wide).events.len(), 1);
 }
@@ -200,20 +230,33 @@ fn the_history_of_an_arrived_prefix_begins_with_the_switch() {
     let cluster = &mut Cluster::start();
     cluster.write("Put", &put("/b/k", 1));
     let neighbour = watch(cluster, "/b/", 0);
-    // Only the tool's transaction raises the revision, and only if its compare holds.
-    cluster.write("Txn", &movers(rule("/a/", Stage::Arriving), false));
-    cluster.write("Put", &rule("/a/", Stage::Arriving));
+    // Only the tool's transaction raises the revision, and only if its compare holds. A mirror's copy of a rule does nothing.
+    cluster.write("Txn", &movers(rule("/a/", Stage::Arriving, 0), false));
+    cluster.write("Put", &rule("/b/", Stage::Arriving, BASE + 1));
     assert_eq!(state(cluster, FOLLOWER).revision(), 3);
     set(cluster, Stage::Arriving);
     cluster.write("Txn", &movers(put("/a/k", 1), true));
     set(cluster, Stage::Arrived);
-    let switch = BASE + 3;
+    let switch = BASE + 4;
     assert_eq!(state(cluster, FOLLOWER).revision(), switch);
 
     for early in [2, switch - 1] {
         assert_eq!(call(cluster, "Range", &range("/a/", early)).unwrap_err(), COMPACTED);
         let watcher = watch(cluster, "/a/", early);
         assert_eq!(last_response(cluster, watcher).compact_revision, switch);
+    }
+    // A lock's waiter and its holder name revisions of the source.
+    for (revision, expected) in [(2, Err(COMPACTED.to_owned())), (BASE + 1, Ok(()))] {
+        let waiter = pb::RangeRequest { max_create_revision: revision, ..range("/a/", 0) };
+        let target_union = Some(pb::compare::TargetUnion::CreateRevision(revision));
+        let holder = txn(
+            vec![pb::Compare { key: "/a/k".into(), target_union, ..Default::default() }],
+            Request::RequestRange(range("/b/", 0)),
+        );
+        assert_eq!(
+            [call(cluster, "Range", &waiter), call(cluster, "Txn", &holder)],
+            [expected.clone(), expected]
+        );
     }
     call(cluster, "Range", &range("/a/", switch)).unwrap();
     call(cluster, "Range", &range("/b/", 2)).unwrap();
@@ -234,7 +277,7 @@ fn the_newest_rule_decides() {
         ("/a/", Stage::Arrived, [true, true]),
         ("/a/e/", Stage::Moved, [true, false]),
     ] {
-        cluster.write("Put", &rule(prefix, stage));
+        set_for(cluster, prefix, stage);
         assert_eq!(is_open(cluster), expected, "{prefix} {stage:?}");
     }
     cluster.write("DeleteRange", &delete("quorate/moves/"));
@@ -249,7 +292,7 @@ fn only_root_acts_as_the_tool() {
     cluster.write("RoleGrantPermission", &pb::AuthRoleGrantPermissionRequest { name: "alice".into(), perm });
     set(&mut cluster, Stage::Moved);
     for (method, request) in [
-        ("Put", rule("/b/", Stage::Fenced).encode_to_vec()),
+        ("Put", rule("/b/", Stage::Fenced, 0).encode_to_vec()),
         ("Txn", movers(put("/a/k", 1), true).encode_to_vec()),
         ("DeleteRange", delete("quorate/").encode_to_vec()),
     ] {

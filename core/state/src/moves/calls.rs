@@ -2,9 +2,13 @@
 
 use super::{Move, Moves};
 use crate::{Leases, Reject, command::Command, limits::Write};
-use messages::moves::{REVISION_END, RULES, Rule, Side, Stage, WATCH_ID};
+use messages::moves::{BEYOND_QUOTA, REVISION_END, RULES, Rule, Side, Stage, WATCH_ID};
 use mvcc::KeyRange;
-use proto::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
+use proto::etcdserverpb::{
+    RangeRequest, RequestOp, TxnRequest,
+    compare::{CompareResult, TargetUnion},
+    request_op::Request,
+};
 
 /// The rules that a check applies.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,6 +21,15 @@ pub enum Scope {
 #[inline]
 pub fn is_movers(txn: &TxnRequest) -> bool {
     txn.compare.first().is_some_and(|compare| compare.key.starts_with(RULES))
+}
+
+/// True if the transaction asks to put a rule although the database may be full.
+#[inline]
+pub fn is_beyond_quota(txn: &TxnRequest) -> bool {
+    let is_rule =
+        |op: &RequestOp| matches!(&op.request, Some(Request::RequestPut(put)) if put.key.starts_with(RULES));
+    txn.compare.last().is_some_and(|compare| compare.key == BEYOND_QUOTA)
+        && matches!((&txn.success[..], &txn.failure[..]), ([op], []) if is_rule(op))
 }
 
 /// Returns the revision to which a transaction raises the store if its compares hold. Only `quorate move` does that, when
@@ -32,25 +45,34 @@ pub fn raised_revision(txn: &TxnRequest) -> Option<i64> {
 }
 
 impl Moves {
-    /// Checks a read. The history of a prefix that has arrived begins with the switch.
+    /// Checks a read. The history of a prefix that has arrived begins with the switch, and no filter may end at a revision
+    /// of the source. A lock's waiter would otherwise find no key before its own, and take the lock.
     #[inline]
     pub fn check_range(&self, request: &RangeRequest) -> Result<(), Reject> {
         if self.is_empty() {
             return Ok(());
         }
-        let first = self.first_revision(&request.key, &request.range_end)?;
-        if (1..first).contains(&request.revision) { Err(Reject::Compacted) } else { Ok(()) }
+        let Some(found) = self.arrival(&request.key, &request.range_end)? else { return Ok(()) };
+        let is_old = (1..found.revision).contains(&request.revision)
+            || [request.max_create_revision, request.max_mod_revision]
+                .iter()
+                .any(|it| (1..=found.rule.base).contains(it));
+        if is_old { Err(Reject::Compacted) } else { Ok(()) }
     }
 
     /// Checks a watcher, and returns the first revision of its range's history, or 0 if no move limits that.
     pub fn check_watcher(&self, watch_id: i64, range: &KeyRange) -> Result<i64, Reject> {
-        if watch_id == WATCH_ID { Ok(0) } else { self.first_revision(&range.key, range.range_end()) }
+        if watch_id == WATCH_ID {
+            return Ok(0);
+        }
+        Ok(self.arrival(&range.key, range.range_end())?.map_or(0, |found| found.revision))
     }
 
-    fn first_revision(&self, key: &[u8], range_end: &[u8]) -> Result<i64, Reject> {
+    /// Returns the move that has brought a range here, and fails if one has closed it.
+    fn arrival(&self, key: &[u8], range_end: &[u8]) -> Result<Option<&Move>, Reject> {
         match self.deciding(key, range_end) {
             Some(found) if found.rule.stage.is_closed() => Err(found.refusal()),
-            found => Ok(found.map_or(0, |found| found.revision)),
+            found => Ok(found),
         }
     }
 
@@ -68,6 +90,18 @@ impl Moves {
     }
 
     fn check_ranges(&self, txn: &TxnRequest) -> Result<(), Reject> {
+        // A lock's holder knows its key by the create revision. If that compare just failed, the holder would take its
+        // resignation for done.
+        for compare in txn.compare.iter().filter(|compare| compare.result() == CompareResult::Equal) {
+            if let Some(TargetUnion::CreateRevision(revision)) = compare.target_union
+                && self
+                    .arrival(&compare.key, &compare.range_end)?
+                    .is_some_and(|it| (1..=it.rule.base).contains(&revision))
+            {
+                return Err(Reject::Compacted);
+            }
+        }
+
         txn.success.iter().chain(&txn.failure).try_for_each(|op| match &op.request {
             Some(Request::RequestRange(range)) => self.check_range(range),
             Some(Request::RequestTxn(nested)) => self.check_ranges(nested),
