@@ -164,7 +164,7 @@ fn has_key(server: &Subject, key: Bytes) -> io::Result<bool> {
         driver.turn(driver::STALL_TIMEOUT, &mut |_, message| {
             response = Some(pb::RangeResponse::decode(message))
         })?;
-        if driver.done.iter().any(|(_, done)| !done.ok) {
+        if driver.done.iter().any(|(_, done)| done.bytes == 0) {
             return Err(io::Error::other("a read of the target failed"));
         }
     }
