@@ -4,6 +4,7 @@
 
 mod founding;
 mod joining;
+mod permission;
 mod reason;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use call::{
 use data_dir::{DataDir, Marker, Old, Ticket};
 use founding::Progress;
 use member::restart::{Bootstrap, recover};
+use permission::Permission;
 use reason::Wait;
 use seeded::Rng;
 use std::io;
@@ -63,6 +65,9 @@ pub struct Newcomer {
     auto: Auto,
     /// Whether the host may bootstrap a new cluster. If false, it only joins a running one. See [`Newcomer::forbid_founding`].
     may_found: bool,
+    permission: Option<Permission>,
+    /// The time of the last turn.
+    now: Time,
     dir: DataDir,
     rng: Rng,
     /// The host's persistent state. Every change is written to disk before a request or a response reveals it.
@@ -123,6 +128,8 @@ impl Newcomer {
             old_members,
             auto,
             may_found: true,
+            permission: None,
+            now: Time::ZERO,
             dir,
             rng: Rng::new(seed),
             lookup: Lookup::default(),
@@ -149,7 +156,7 @@ impl Newcomer {
         Ok(newcomer)
     }
 
-    /// Makes the host wait for a running cluster, even if all listed hosts are empty.
+    /// Makes the host wait for a running cluster, even if all listed hosts are empty, until an operator permits a bootstrap.
     pub fn forbid_founding(&mut self) {
         self.may_found = false;
     }
@@ -176,7 +183,10 @@ impl Newcomer {
     }
 
     /// Answers any request on the peer port.
-    pub fn on_request(&self, request: &HttpRequest) -> HttpResponse {
+    pub fn on_request(&mut self, request: &HttpRequest) -> HttpResponse {
+        if request.path == messages::bootstrap::PATH {
+            return self.on_bootstrap_request(request);
+        }
         if request.path != REPORT_PATH {
             return text_error(503, recover::EMPTY_HOST);
         }
@@ -200,6 +210,7 @@ impl Newcomer {
     /// Advances the state machine. Call this after every input, and once per heartbeat interval. It may write
     /// `newcomer.json`; an error must end the process.
     pub fn turn(&mut self, now: Time) -> io::Result<Vec<Action>> {
+        self.now = now;
         let mut actions = Vec::new();
         let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {
@@ -300,7 +311,7 @@ impl Newcomer {
         self.target = 0;
 
         if let Some(plan) = founding::started_plan(&host, &self.ticket.candidacy.plans, round) {
-            return Ok(found(plan, &host, round));
+            return Ok(found(plan, &host, round, self.may_found));
         }
 
         // A host that has once seen a cluster must not bootstrap a second one while the first is unreachable.
@@ -313,26 +324,30 @@ impl Newcomer {
             return Err(Wait::Go(urls.clone()));
         }
         if self.ticket.joins_only {
-            let data_dir = self.dir.layout.data_dir().to_owned();
-            let ticket = self.dir.layout.marker(Marker::Newcomer);
-            return Err(Wait::ClusterGone { data_dir, ticket, may_found: self.may_found });
+            return Err(self.cluster_gone());
         }
 
         let addresses = addresses.map_err(Wait::Lookup)?;
-        if !self.may_found {
-            return Err(Wait::FoundingForbidden { data_dir: self.dir.layout.data_dir().to_owned() });
-        }
-
+        self.check_may_found(None)?;
         let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
-        self.listed = reports.iter().map(|report| report.host.clone()).collect();
+        let listed: Vec<Host> = reports.iter().map(|report| report.host.clone()).collect();
+        self.check_may_found(Some(&listed))?;
+
+        self.listed = listed;
         match founding::advance(&self.ticket.candidacy.plans, &reports, round)? {
             Progress::Endorse(plan) => self.ticket.candidacy.plans.push(plan),
             Progress::Agreed(plan) if plan.founders().contains(&host) => {
-                return Ok(found(&plan, &host, round));
+                return Ok(found(&plan, &host, round, self.may_found));
             }
             Progress::Agreed(_) | Progress::Pending => {}
         }
         Err(Wait::Agreeing)
+    }
+
+    fn cluster_gone(&self) -> Wait {
+        let layout = &self.dir.layout;
+        let ticket = layout.marker(Marker::Newcomer);
+        Wait::ClusterGone { data_dir: layout.data_dir().to_owned(), ticket, may_found: self.may_found }
     }
 
     fn apply_to_cluster(&mut self, round: &Round) -> Result<Beginning, Wait> {
@@ -382,17 +397,22 @@ fn members_of_remains(dir: &DataDir) -> Vec<MemberId> {
 
 /// Logs that a new cluster is being bootstrapped as agreed in `plan`, and returns the settings with which `host` starts
 /// as one of its initial members.
-fn found(plan: &Plan, host: &Host, round: &Round) -> Beginning {
+fn found(plan: &Plan, host: &Host, round: &Round, is_unasked: bool) -> Beginning {
     assert!(plan.founders().contains(host), "a spare does not found the cluster");
 
     let founders: Vec<&str> = plan.founders().iter().map(|founder| founder.name.as_str()).collect();
-    log::warn!(
-        "cluster-id":% = notation::hex(plan.cluster_id()), founders:serde,
-        action = "if these hosts had data, stop them, and mount their volumes or restore a backup; otherwise set \
-                  --quorate-founding=false once the cluster runs",
-        see = "docs/auto.md";
-        "founding a new, empty cluster"
-    );
+    let cluster_id = notation::hex(plan.cluster_id());
+    if is_unasked {
+        log::warn!(
+            "cluster-id":% = cluster_id, founders:serde,
+            action = "if these hosts had data, stop them, and mount their volumes or restore a backup; otherwise set \
+                      --quorate-founding=false once the cluster runs",
+            see = "docs/auto.md#prevent-a-second-bootstrap";
+            "founding a new, empty cluster"
+        );
+    } else {
+        log::info!("cluster-id":% = cluster_id, founders:serde; "founding a new, empty cluster");
+    }
 
     let running = round.members().find(|report| report.cluster_id == plan.cluster_id());
     let members = running.iter().flat_map(|report| &report.members);

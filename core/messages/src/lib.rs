@@ -8,6 +8,7 @@
 //! - Text fields are for people to read. Any fact on which a program bases a decision has its own field.
 
 pub mod apply_checks;
+pub mod bootstrap;
 pub mod keep;
 pub mod limits;
 pub mod log;

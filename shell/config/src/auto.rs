@@ -12,7 +12,8 @@ const SIZE_FILE_BYTES_MAX: u64 = 64;
 const SOURCES: [&str; 5] =
     ["initial-cluster", "discovery-srv", "quorate-peers-dns", "quorate-peers-file", "quorate-peers-command"];
 /// The flags that have no effect without `auto`.
-const AUTO_ONLY: [&str; 7] = [
+const AUTO_ONLY: [&str; 8] = [
+    listed::FLAG,
     "quorate-founding",
     "quorate-cluster-size",
     "quorate-cluster-size-file",
@@ -71,6 +72,8 @@ pub(super) fn apply_defaults(
         flags.clear("initial-cluster");
     }
 
+    let listed_host = listed::adopt(flags)?;
+    let default_host = || listed_host.clone().map_or_else(&default_host, Ok);
     for (advertise, listen) in ADVERTISED {
         if flags.is_given(advertise) {
             continue;
@@ -88,16 +91,20 @@ pub(super) fn apply_defaults(
     }
 
     if !flags.is_given("name") || flags.text("name").is_empty() {
-        // The default data directory keeps its name, so that a renamed host still finds its data.
-        if flags.text("data-dir").is_empty() {
-            flags.put(table::find("data-dir"), Value::Text(format!("{}.etcd", flags.text("name"))));
-        }
-        flags.put(table::find("name"), Value::Text(platform::host_name()));
+        rename(flags, platform::host_name());
     }
     Ok(())
 }
 
-fn is_wildcard(url: &Url) -> bool {
+pub(super) fn rename(flags: &mut Flags, name: String) {
+    // The default data directory keeps its name, so that a renamed host still finds its data.
+    if flags.text("data-dir").is_empty() {
+        flags.put(table::find("data-dir"), Value::Text(format!("{}.etcd", flags.text("name"))));
+    }
+    flags.put(table::find("name"), Value::Text(name));
+}
+
+pub fn is_wildcard(url: &Url) -> bool {
     !url.scheme().is_unix() && url.host().parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
 }
 

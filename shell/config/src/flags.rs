@@ -53,7 +53,7 @@ impl Default for Flags {
 
 impl Flags {
     /// Sets a flag from its text. The error is only the reason, such as `parse error`; the caller adds the flag's name.
-    fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
+    pub(super) fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
         let value = &mut self.values[Flags::index(row.name)];
         if row.is_own() { row.kind.set_own(value, text) } else { row.kind.set(value, text) }?;
         self.given.insert(row.name);

@@ -95,58 +95,7 @@ pub fn inspect(
     Ok(Inspection { former, serves_v2, config })
 }
 
-/// The settings that say which member a host runs. Each is empty unless it is set.
-#[derive(Debug, Default)]
-pub struct Whereabouts {
-    pub name: String,
-    pub data_dir: String,
-    pub wal_dir: String,
-    pub peer_urls: String,
-    pub client_urls: String,
-    pub secret_file: String,
-    /// The peer URLs in `--initial-cluster`.
-    pub listed_urls: Vec<String>,
-}
-
-/// Reads the [`Whereabouts`] as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the
-/// variables. The other settings need not be complete.
-pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whereabouts, Invalid> {
-    let variable = |name: &str| {
-        let key = table::variable_of(name);
-        variables.iter().find(|(other, _)| *other == key).map(|(_, value)| value.clone()).unwrap_or_default()
-    };
-
-    let path = if path.is_empty() { variable("config-file") } else { path.to_owned() };
-    let file = if path.is_empty() { None } else { Some(file::parse(&read(&path).map_err(Invalid::Flag)?)?) };
-
-    let value = |name: &str, of_file: fn(&Flags, &str) -> String| match &file {
-        Some(flags) if flags.is_given(name) => of_file(flags, name),
-        Some(_) => String::new(),
-        None => variable(name),
-    };
-    let text = |name| value(name, |flags, name| flags.text(name).to_owned());
-    let urls = |name| {
-        value(name, |flags, name| {
-            flags.urls(name).iter().map(|url| url.as_str()).collect::<Vec<_>>().join(",")
-        })
-    };
-    let listed = initial_cluster::InitialMembers::parse(&text("initial-cluster"));
-
-    Ok(Whereabouts {
-        name: text("name"),
-        data_dir: text("data-dir"),
-        wal_dir: text("wal-dir"),
-        peer_urls: urls("initial-advertise-peer-urls"),
-        client_urls: urls("advertise-client-urls"),
-        // Quorate's own variables count beside a file.
-        secret_file: Some(text("quorate-secret-file"))
-            .filter(|path| !path.is_empty())
-            .unwrap_or_else(|| variable("quorate-secret-file")),
-        listed_urls: listed.iter().flat_map(|it| it.0.values().flatten()).map(ToString::to_string).collect(),
-    })
-}
-
-fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String> {
+pub(super) fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String> {
     let variable = table::find("config-file").variable();
     let from_variable = || variables.iter().find(|(key, _)| *key == variable).map(|(_, path)| path.clone());
     let path =
@@ -209,7 +158,7 @@ fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> R
 }
 
 /// Reads the whole file. Errors use Go's wording.
-fn read(path: &str) -> Result<String, String> {
+pub(super) fn read(path: &str) -> Result<String, String> {
     let failed = |call: &str, error: &io::Error| format!("{call} {path}: {}", os_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
     let mut bytes = Vec::new();

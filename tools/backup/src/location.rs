@@ -4,6 +4,7 @@ use cobra::{
     exit::{self, Failure},
     flag::Flags,
 };
+use local::Agent;
 
 use crate::{
     flags::{FROM, IDENTITY, INSTANCE, UNENCRYPTED},
@@ -54,8 +55,10 @@ impl<'a> Location<'a> {
             }
             (Location::Directory(path), false) => Ok(Box::new(Directory(path.into()))),
             (Location::Bucket { scheme, rest }, may_ask_instance) => {
-                let cloud =
-                    Cloud::open(scheme, rest, may_ask_instance).map_err(exit::with(exit::BAD_ARGS))?;
+                let agent =
+                    access.may_use_agent.then(|| Agent::of_location(&format!("{scheme}://{rest}"))).flatten();
+                let cloud = Cloud::open(scheme, rest, may_ask_instance, agent.as_ref())
+                    .map_err(exit::with(exit::BAD_ARGS))?;
                 Ok(Box::new(cloud.waiting_out_outages(access.waits_out_outages)))
             }
         }
@@ -69,6 +72,8 @@ pub struct StoreAccess {
     /// True with [`INSTANCE`].
     pub(crate) may_ask_instance: bool,
     waits_out_outages: bool,
+    /// False for `restore --copy`, which uses none of this host's settings.
+    may_use_agent: bool,
 }
 
 impl StoreAccess {
@@ -81,6 +86,7 @@ impl StoreAccess {
             may_ask_instance: flags.bool(INSTANCE.name),
             // The writer and the doctor have no `--from`. They report an outage at once.
             waits_out_outages: flags.lookup(FROM.name).is_some(),
+            may_use_agent: flags.lookup("copy").is_none() || !flags.bool("copy"),
         }
     }
 

@@ -57,6 +57,7 @@ pub static COMMAND: Command<()> = Command {
 /// The command line is wrong, or the address is taken.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     session::block_on(LocalSet::new().run_until(async {
+        doctor::use_host_settings(&mut run.flags);
         let session = Session::open(&mut run)?;
         let settings = settings(session.config, &run.flags)?;
         let Port { listener, guard } = Port::open(&run.flags).await?;

@@ -168,6 +168,8 @@ impl ClusterArgs {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     take_endpoints(&mut run)?;
     validate(&run)?;
+    let is_about_cluster = !run.flags.changed("pid") && run.args.is_empty();
+    let data_dir = is_about_cluster.then(|| use_host_settings(&mut run.flags)).flatten();
     let accepted = accepted(&run.flags)?;
 
     session::block_on(async {
@@ -179,7 +181,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let wants_json = session.wants_json()?;
         let mut report = match Subject::parse(&run)? {
             Subject::Host(process) => check_host(&process, jiff::Timestamp::now().as_second()),
-            Subject::Cluster(args) => with_progress(examine(&session, *args)).await?,
+            Subject::Cluster(args) => with_progress(examine(&session, *args, data_dir)).await?,
         };
         report.accept(&accepted);
 
@@ -190,6 +192,15 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }?;
         report.worst().map_or(Ok(()), |severity| Err(Failure::silent(severity as i32)))
     })
+}
+
+/// Fills the connection flags and `--backup` from this host's settings. Returns the member's data directory if they apply.
+pub fn use_host_settings(flags: &mut Flags) -> Option<String> {
+    let member = local::connect(flags, local::Reach::Cluster)?;
+    if let Some(agent) = local::Agent::of_host().filter(|_| !flags.changed("backup")) {
+        agent.fill(flags, "backup");
+    }
+    Some(member.settings.data_dir)
 }
 
 /// Reads [`ACCEPT`].
@@ -296,7 +307,7 @@ async fn ask_store<T: Send + 'static>(
     }
 }
 
-async fn examine(session: &Session, args: ClusterArgs) -> Result<Report, Failure> {
+async fn examine(session: &Session, args: ClusterArgs, data_dir: Option<String>) -> Result<Report, Failure> {
     // The listing comes first, so that the backup of a busy cluster is not ahead of the survey.
     let backup = match args.store {
         Some(store) => Some(read_backup(store, args.options.timeout).await),
@@ -310,6 +321,7 @@ async fn examine(session: &Session, args: ClusterArgs) -> Result<Report, Failure
         observer.add_roles(&mut survey).await;
     }
     survey.backup = backup;
+    survey.local_data_dir = data_dir;
 
     let mut report =
         if args.migrates { plan_migration(&survey, &args.shell) } else { diagnose(&survey, &args.shell) };

@@ -30,7 +30,7 @@ mod reference;
 pub use arguments::Arguments;
 pub use checks::{backlog, diagnose, repair_step};
 pub use collect::{Beat, Depth, LoginRefused, Observer, Options};
-pub use command::{ACCEPT, COMMAND, accepted, run};
+pub use command::{ACCEPT, COMMAND, accepted, run, use_host_settings};
 pub use comparison::KeyComparison;
 pub use migrate::plan_migration;
 pub use report::{Finding, MemberRow, Migration, Report, Severity, Stage, Step, Unchecked};

@@ -40,6 +40,8 @@ pub struct Survey {
     pub own_certificates: Vec<(String, tls::TimeLeft)>,
     /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
+    /// The data directory in this host's settings, if they belong to this cluster. `quorate restore` then finds them too.
+    pub local_data_dir: Option<String>,
     /// The prefixes in the metrics whose limits the members would not report to this user, as Go string literals.
     pub hidden_prefixes: Vec<String>,
     /// Set if the members' data differs.

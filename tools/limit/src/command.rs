@@ -8,7 +8,6 @@ use cobra::{
     spec::{Command, Positional},
 };
 use messages::limits::{Pattern, Size};
-use session::Session;
 use terminal::{
     Align::{Left, Right},
     Columns, Palette, json, name,
@@ -70,7 +69,7 @@ pub fn run(mut run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
     let rule = if action == Action::Set { Some(rule(&args)?) } else { None };
 
     session::block_on(async {
-        let mut session = Session::open(&mut run)?;
+        let mut session = local::open(&mut run, local::Reach::Cluster)?;
         if !run.flags.bool("debug") {
             session.config.logger = session::logging::SILENT;
         }

@@ -22,7 +22,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         })?),
         _ => return Err(bad_args("at most one cluster ID is needed")),
     };
-    let session = Session::open(run)?;
+    let session = local::open(run, local::Reach::Cluster)?;
 
     let mut errors = Vec::new();
     let mut no_rival = None;

@@ -1,5 +1,6 @@
-//! `quorate member` and `quorate cluster`: replace a member, stop one safely, and choose a cluster in a split brain.
+//! `quorate member` and `quorate cluster`: replace a member, stop one safely, permit a bootstrap, and choose a cluster in a split brain.
 
+mod bootstrap;
 mod keep;
 mod release;
 mod replace;
@@ -22,6 +23,7 @@ pub fn run(mut run: Invocation, _argv: &[Arg]) -> Outcome {
             Action::Release => release::run(&mut run).await,
             Action::Replace => replace::run(&mut run).await,
             Action::Stoppable => stoppable::run(&mut run).await,
+            Action::Bootstrap => bootstrap::run(&mut run).await,
             Action::Keep => keep::run(&mut run).await,
         }
     })

@@ -5,10 +5,9 @@ use cobra::exit::{self, Failure, Outcome, bad_args, write_line};
 use messages::release::{PATH, Released};
 
 use crate::table::Invocation;
-use session::Session;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
-    let session = Session::open(run)?;
+    let session = local::open(run, local::Reach::Member)?;
     let ([endpoint], []) = (session.config.endpoints.as_slice(), run.args.as_slice()) else {
         return Err(bad_args("give the member as the only endpoint, and no argument"));
     };

@@ -34,7 +34,7 @@ const STATUS_ATTEMPTS: u32 = 3;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let options = parse_options(run)?;
-    let session = Session::open(run)?;
+    let session = local::open(run, local::Reach::Cluster)?;
     let client = session.client().await?;
 
     // The first request is made only once, so that wrong endpoints fail within `--command-timeout`.

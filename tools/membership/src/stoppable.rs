@@ -69,7 +69,7 @@ impl Options {
 pub async fn run(run: &mut Invocation) -> Outcome {
     let Options { name, action, wait } = Options::parse(run)?;
     let started = Instant::now();
-    let session = Session::open(run)?;
+    let session = local::open(run, local::Reach::Member)?;
 
     let failure = match action {
         Some(StopAction::Cancel | StopAction::CancelLeaving) => "cannot cancel the reservation of",

@@ -10,6 +10,7 @@ pub enum Action {
     Release,
     Replace,
     Stoppable,
+    Bootstrap,
     Keep,
 }
 
@@ -79,18 +80,39 @@ const STOPPABLE_FLAGS: [Flag; 4] = [
     ),
 ];
 
+const BOOTSTRAP: Command = Command {
+    long: "Lets empty hosts with --quorate-founding=false bootstrap a cluster, once. It needs the cluster's secret, and waits until the\n\
+           cluster works. It refuses if a listed host has data, has seen a cluster, or does not answer.\n",
+    example: "  quorate cluster bootstrap\n  quorate cluster bootstrap --peer-urls https://10.0.0.1:2380 --secret-file secret",
+    positional: cobra::spec::Positional::Exactly(0),
+    ..Command::leaf(
+        "bootstrap",
+        "Lets empty hosts bootstrap a cluster, once",
+        &[Flag::string("peer-urls", "", "the peer URLs of one of the hosts; by default those of this host")],
+        Action::Bootstrap,
+    )
+};
+
 pub static CLUSTER: Command = Command {
     usage: "cluster <subcommand>",
-    short: "Resolves a split brain",
+    short: "Bootstraps a new cluster, or resolves a split brain",
     long: "Commands for the whole cluster",
-    children: &[Command {
-        long: "Resolves a split brain, in which the \"lost\" members have come back after a restore.\n\
+    children: &[
+        BOOTSTRAP,
+        Command {
+            long: "Resolves a split brain, in which the \"lost\" members have come back after a restore.\n\
                    Without an ID, it compares the two clusters and changes nothing. With an ID, it keeps that cluster. The members\n\
                    of the other cluster then move their data to the directory aside and join it, even if they start later.\n\
                    One endpoint must belong to the cluster that is kept, or to one that was restored from it. A member without\n\
                    --initial-cluster-state=auto does not move its data: stop it, and do that yourself.\n",
-        example: "  quorate cluster keep\n  quorate cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
-        ..Command::leaf("keep [clusterID]", "Chooses the cluster to keep in a split brain", &[], Action::Keep)
-    }],
+            example: "  quorate cluster keep\n  quorate cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
+            ..Command::leaf(
+                "keep [clusterID]",
+                "Chooses the cluster to keep in a split brain",
+                &[],
+                Action::Keep,
+            )
+        },
+    ],
     ..Command::NONE
 };

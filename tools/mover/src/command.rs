@@ -13,7 +13,7 @@ use cobra::{
 };
 use messages::moves::{PREFIX_BYTES_MAX, Side, Stage, is_movable};
 use session::{
-    Session, Shell, Signals,
+    Shell, Signals,
     confirm::{Confirmation, confirm},
 };
 use terminal::{Progress, argument, name};
@@ -94,7 +94,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     }
 
     session::block_on(async {
-        let mut session = Session::open(&mut run)?;
+        let mut session = local::open(&mut run, local::Reach::Cluster)?;
         if !run.flags.bool("debug") {
             session.config.logger = session::logging::SILENT;
         }

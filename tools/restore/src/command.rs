@@ -21,14 +21,16 @@ use crate::{
 };
 
 pub static COMMAND: Command<()> = Command {
-    usage: "restore --data-dir DIR [--from SOURCE]... [options]",
+    usage: "restore [--data-dir DIR] [--from SOURCE]... [options]",
     short: "Restores a cluster from its surviving members, snapshots or backups",
     long: "Compares the sources, the data in DIR and the members that are still running. It then creates a new cluster of one member\n\
            from the source that contains the writes of all others. It asks first, moves the old data to DIR/aside, and prints the\n\
            next steps. If it was interrupted, or a flag was wrong, run it again.\n\n\
            A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
-           The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n",
-    example: "  quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
+           The member's settings come from the flags, from --config-file or ETCD_* variables, from /etc/default/etcd, or from the old\n\
+           data. Without --from, the source is the backup in /etc/default/quorate-backup. --copy uses neither of these two files.\n",
+    example: "  quorate restore --identity backup.key\n  \
+              quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
               quorate restore --data-dir /var/lib/etcd/default --join --endpoints 10.0.0.1:2379",
     flags: &[
         Flag::string("data-dir", "", "the member's data directory; it may be corrupted, empty or missing")

@@ -32,6 +32,9 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         peer_urls: vec![peer_url.to_string()],
         client_urls: Vec::new(),
         listed_urls: Vec::new(),
+        is_auto: true,
+        has_settings: false,
+        unread_backup: None,
     };
 
     // The chart passes `--identity` and `--unencrypted` whatever the source is.

@@ -1,26 +1,25 @@
-//! Finds this host's member in the flags, or else in the member's own configuration.
+//! Finds this host's member in the flags, or else in the member's own settings.
 
-use std::{env, ffi::OsString, net::IpAddr};
+use std::path::Path;
 
 use crate::planner::{Directory, Host};
+use backup::flags::IDENTITY;
 use cobra::{
     exit::{Failure, bad_args},
     flag::Flags,
 };
+use local::{Agent, Member};
 use notation::{Url, parse_urls};
+use terminal::argument;
 
-/// Also sets `--secret-file` to the member's secret, unless the caller has TLS settings.
+/// Also fills the member's credentials and `--from`, unless the caller has given them.
 pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
-    let text = |(key, value): (OsString, OsString)| key.into_string().ok().zip(value.into_string().ok());
-    let variables: Vec<(String, String)> = env::vars_os().filter_map(text).collect();
-    let own = config::whereabouts(flags.string("config-file"), &variables).map_err(bad_args)?;
+    let member = member(flags)?;
+    member.announce();
+    local::fill_credentials(&member, flags);
+    let unread_backup = if member.is_from_file { fill_backup(flags) } else { None };
 
-    let is_given = |name: &&str| flags.changed(name) || env::var_os(session::variable(name)).is_some();
-    if !own.secret_file.is_empty() && !["secret-file", "cacert", "cert", "key"].iter().any(is_given) {
-        let flag = flags.lookup("secret-file").expect("a connection flag");
-        flags.set(flag, &own.secret_file).map_err(bad_args)?;
-    }
-
+    let own = member.settings;
     let flag_or = |flag, setting| if flags.changed(flag) { flags.string(flag).to_owned() } else { setting };
     let data = flag_or("data-dir", own.data_dir);
     if data.is_empty() {
@@ -33,25 +32,69 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
             wal: Some(flag_or("wal-dir", own.wal_dir)).filter(|dir| !dir.is_empty()),
         },
         name: flag_or("name", own.name),
-        peer_urls: peer_urls(&flag_or("peer-urls", own.peer_urls))?,
-        client_urls: urls(&own.client_urls)?,
-        listed_urls: own.listed_urls,
+        peer_urls: peer_urls(&flag_or("peer-urls", sorted(&own.peer_urls).join(",")))?,
+        client_urls: sorted(&own.client_urls),
+        listed_urls: sorted(&own.listed_urls),
+        is_auto: own.is_auto,
+        has_settings: member.is_from_file && !["data-dir", "wal-dir"].iter().any(|name| flags.changed(name)),
+        unread_backup,
     })
 }
 
-fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {
-    let is_wildcard = |url: &Url| url.host().parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if text.is_empty() || parse_urls(text).is_ok_and(|urls| !urls.iter().any(is_wildcard)) {
-        return urls(text);
+/// Takes this host's settings, unless the command is about another member than theirs.
+fn member(flags: &Flags) -> Result<Member, Failure> {
+    let of_caller = Member::of_caller(flags.string("config-file"))?;
+    let has_config_file = flags.changed("config-file") || std::env::var_os("ETCD_CONFIG_FILE").is_some();
+    let may_use_file = !flags.bool("copy") && !flags.changed("once") && !has_config_file;
+    let Some(mut of_host) = Member::of_host().filter(|_| may_use_file) else { return Ok(of_caller) };
+
+    let usual = &of_host.settings.data_dir;
+    let given =
+        if flags.changed("data-dir") { flags.string("data-dir") } else { &of_caller.settings.data_dir };
+    if given.is_empty() {
+        return match local::other_directory(usual) {
+            Some(sign) => Err(bad_args(format!(
+                "give the member's --data-dir: {} means {}, but {sign}",
+                local::MEMBER_FILE,
+                argument(usual)
+            ))),
+            None => Ok(of_host),
+        };
     }
-    Err(bad_args(format!(
-        "other hosts cannot reach the peer URLs {text:?}; give --peer-urls such as https://10.0.0.1:2380"
-    )))
+
+    // The name and the WAL of one member must never be combined with the data of another.
+    let resolved = |dir: &str| Path::new(dir).canonicalize().unwrap_or_else(|_| dir.into());
+    let is_usual = resolved(given) == resolved(usual);
+    let is_unused = of_host.settings.wal_dir.is_empty() && !Path::new(usual).join("member").exists();
+    if !is_usual && !is_unused {
+        return Ok(of_caller);
+    }
+    of_host.settings.data_dir = given.to_owned();
+    Ok(of_host)
 }
 
-fn urls(text: &str) -> Result<Vec<String>, Failure> {
-    let parsed = if text.is_empty() { Vec::new() } else { parse_urls(text).map_err(bad_args)? };
-    let mut urls: Vec<String> = parsed.iter().map(Url::to_string).collect();
+/// Makes the agent's backup a source. Returns its location instead if the caller has no key for it.
+fn fill_backup(flags: &mut Flags) -> Option<String> {
+    let agent = Agent::of_host().filter(|_| !flags.changed("from") && !flags.bool("join"))?;
+    if agent.is_encrypted() && !flags.changed(IDENTITY.name) {
+        return Some(agent.url.to_owned());
+    }
+    agent.fill(flags, "from");
+    None
+}
+
+fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {
+    match parse_urls(text) {
+        _ if text.is_empty() => Ok(Vec::new()),
+        Ok(urls) if !urls.iter().any(config::is_wildcard) => Ok(sorted(&urls)),
+        _ => Err(bad_args(format!(
+            "other hosts cannot reach the peer URLs {text:?}; give --peer-urls such as https://10.0.0.1:2380"
+        ))),
+    }
+}
+
+fn sorted(urls: &[Url]) -> Vec<String> {
+    let mut urls: Vec<String> = urls.iter().map(Url::to_string).collect();
     urls.sort();
-    Ok(urls)
+    urls
 }

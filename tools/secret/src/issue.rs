@@ -7,7 +7,9 @@ use cobra::{
 };
 use pem::{EncodeConfig, LineEnding, Pem};
 use std::{
-    env, fs,
+    env,
+    ffi::OsString,
+    fs,
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
@@ -39,9 +41,12 @@ impl<'a> Args<'a> {
 
         let secret_file = match flags.changed("secret-file") {
             true => flags.string("secret-file").into(),
-            false => env::var_os("ETCDCTL_SECRET_FILE").filter(|path| !path.is_empty()).ok_or_else(|| {
-                Failure::new(exit::ERROR, "give --secret-file, or export ETCDCTL_SECRET_FILE")
-            })?,
+            false => env::var_os("ETCDCTL_SECRET_FILE")
+                .filter(|path| !path.is_empty())
+                .or_else(secret_of_host)
+                .ok_or_else(|| {
+                    Failure::new(exit::ERROR, "give --secret-file, or export ETCDCTL_SECRET_FILE")
+                })?,
         };
 
         Ok(Args {
@@ -51,6 +56,12 @@ impl<'a> Args<'a> {
             directory: Path::new(flags.string("output")),
         })
     }
+}
+
+fn secret_of_host() -> Option<OsString> {
+    let member = local::Member::of_host().filter(|member| !member.settings.secret_file.is_empty())?;
+    member.announce();
+    Some(member.settings.secret_file.into())
 }
 
 pub fn run(args: Args<'_>) -> Outcome {

@@ -46,7 +46,11 @@ const ISSUE: Command<Action> = Command {
     example: "  quorate secret issue --secret-file secret --user app --output app-tls\n  \
               quorate secret issue --secret-file secret --member 10.0.0.3,c.example --output c-tls",
     flags: &[
-        Flag::string("secret-file", "", "the cluster's secret (default: $ETCDCTL_SECRET_FILE)"),
+        Flag::string(
+            "secret-file",
+            "",
+            "the cluster's secret (default: $ETCDCTL_SECRET_FILE, or that of this host's member)",
+        ),
         Flag::string("output", "", "the directory for the files (required)").required(),
         Flag::string(
             "user",

@@ -35,6 +35,7 @@ With flags alone, or with no argument, quorate starts a member, as etcd does.
 Use \"quorate member-flags\" for a list of a member's flags.
 
 A tool that connects to a cluster takes etcdctl's flags and ETCDCTL_* variables.
+On a member's host, /etc/default/etcd and /etc/default/quorate-backup fill what these leave out.
 To read and write keys, and for etcd's other commands, use etcdctl and etcdutl.
 
 Messages cite the manual as docs/PAGE.md. The Debian package has it in /usr/share/doc/quorate/docs;

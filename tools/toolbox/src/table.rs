@@ -9,7 +9,7 @@ use crate::tool::Tool;
 const TRY: &str = "Try Quorate:";
 const CHECK: &str = "Check a cluster:";
 const KEYS: &str = "Work with keys:";
-const MANAGE: &str = "Manage members:";
+const MANAGE: &str = "Set up and manage a cluster:";
 const RECOVER: &str = "Back up and recover:";
 const FILES: &str = "Inspect a stopped member's files:";
 const PROXY: &str = "Run a proxy:";
@@ -32,11 +32,12 @@ pub fn tools() -> Vec<Tool> {
         Tool::client(KEYS, &keys::commands::undo::COMMAND, keys::commands::undo::run),
         Tool::client(KEYS, &limit::COMMAND, limit::run),
         Tool::client(KEYS, &mover::COMMAND, mover::run),
+        Tool::standalone(MANAGE, &setup::COMMAND, setup::run),
+        Tool::client(MANAGE, &membership::CLUSTER, membership::run),
         Tool::client(MANAGE, &membership::MEMBER, membership::run),
         Tool::standalone(MANAGE, &secret::COMMAND, secret::run),
         Tool::client(RECOVER, &backup::COMMAND, |run, _| backup::run(run, restore::seed)),
         Tool::client(RECOVER, &restore::COMMAND, restore::run),
-        Tool::client(RECOVER, &membership::CLUSTER, membership::run),
         Tool::standalone(RECOVER, &salvage::COMMAND, salvage::run),
         Tool::standalone(FILES, &inspect::DUMP_DB, inspect::run),
         Tool::standalone(FILES, &inspect::DUMP_LOGS, inspect::run),

@@ -10,7 +10,7 @@ use cobra::{
     spec::{Command, Positional},
 };
 use rustix::process::{Signal, getpgrp, getpid, getsid, kill_process};
-use session::{Session, reports::Unseen};
+use session::reports::Unseen;
 use terminal::{
     Palette, json,
     screen::{self, SingleKeys},
@@ -90,7 +90,7 @@ impl Args {
 /// No member shows its counters at the start.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     session::block_on(async {
-        let mut session = Session::open(&mut run)?;
+        let mut session = local::open(&mut run, local::Reach::Cluster)?;
         if !run.flags.bool("debug") {
             session.config.logger = session::logging::SILENT;
         }

@@ -19,7 +19,6 @@ use follow::{
     Error, Interrupt, Log, Member as _, Remote,
     flags::{DATA_DIR, WAL_DIR, WORK_DIR},
 };
-use session::Session;
 
 use crate::{trial::Trial, verdict::Verdict};
 
@@ -104,7 +103,7 @@ impl Options {
 /// The trial cannot begin, or it finds a difference.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Member)?;
         let options = Options::parse(&run.flags)?;
 
         let verdict = follow_member(&options, &Remote::new(session, options.log.clone()), &interrupt)?;

@@ -24,6 +24,7 @@ mod repair;
 mod replace;
 mod restore;
 mod secret;
+mod setup;
 mod site;
 mod slips;
 mod spare;

@@ -21,11 +21,12 @@ pub(super) enum Wait {
          instead, delete {} on every host and restart them{}",
         lost_data_advice(.data_dir),
         .ticket.display(),
-        if *.may_found { "" } else { " without --quorate-founding=false" }
+        if *.may_found { "" } else { ", and run `quorate cluster bootstrap`" }
     )]
     ClusterGone { data_dir: PathBuf, ticket: PathBuf, may_found: bool },
     #[error(
-        "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; {}",
+        "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; for a new cluster, \
+         run `quorate cluster bootstrap`; otherwise {}",
         lost_data_advice(.data_dir)
     )]
     FoundingForbidden { data_dir: PathBuf },

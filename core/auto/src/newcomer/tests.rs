@@ -140,3 +140,71 @@ fn the_cluster_token_is_told_only_to_a_caller_that_has_it() {
         assert_eq!((report.token == "private", report.token == token), (is_told, is_told));
     }
 }
+
+impl Trial {
+    fn forbidden() -> Trial {
+        let mut trial = Trial::new();
+        trial.newcomer.forbid_founding();
+        trial
+    }
+
+    /// Returns the status of the response.
+    fn permit(&mut self, ids: &[u64]) -> u16 {
+        let request = HttpRequest {
+            method: "POST".into(),
+            path: messages::bootstrap::PATH.into(),
+            query: ids.iter().map(|id| format!("host={id}&")).collect(),
+            headers: Vec::new(),
+            body: Default::default(),
+        };
+        self.newcomer.on_request(&request).status
+    }
+
+    fn permit_alone(&mut self) -> u16 {
+        self.permit(&[self.newcomer.host().nonce])
+    }
+}
+
+#[test]
+fn a_permission_covers_only_its_hosts() {
+    let mut trial = Trial::forbidden();
+    let own = trial.newcomer.host().nonce;
+    for ids in [&[][..], &[own + 1], &[own, own + 1]] {
+        assert_eq!(trial.permit(ids), 200);
+        assert!(trial.run(&[OWN], (404, "")).unwrap().contains("quorate cluster bootstrap"));
+    }
+
+    assert_eq!(trial.permit_alone(), 200);
+    assert_eq!(trial.run(&[OWN], (404, "")), None);
+}
+
+#[test]
+fn a_permission_ends_with_its_attempt_and_with_the_process() {
+    let mut trial = Trial::forbidden();
+    assert_eq!(trial.permit_alone(), 200);
+    for _ in 0..3 {
+        assert!(trial.run(&[OWN, OTHER], (404, "")).is_some());
+    }
+    assert!(trial.run(&[OWN], (404, "")).unwrap().contains("quorate cluster bootstrap"));
+
+    assert_eq!(trial.permit_alone(), 200);
+    let Newcomer { dir, auto, .. } = trial.newcomer;
+    trial.newcomer = Newcomer::open(dir, auto, 2).unwrap();
+    trial.newcomer.forbid_founding();
+    assert!(trial.run(&[OWN], (404, "")).is_some());
+}
+
+#[test]
+fn a_permission_overrides_no_evidence_and_needs_a_verified_caller() {
+    let go = (200, r#"{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}"#);
+    let mut trial = Trial::forbidden();
+    assert_eq!(trial.permit_alone(), 200);
+    assert!(trial.run(&[OWN, OTHER], go).is_some());
+    assert!(trial.run(&[OWN], go).unwrap().contains("has seen a cluster"));
+    assert_eq!(trial.permit_alone(), 409);
+
+    let mut trial = Trial::forbidden();
+    trial.newcomer.auto.verifies_peers = false;
+    assert_eq!(trial.permit_alone(), 403);
+    assert!(trial.run(&[OWN], go).is_some());
+}

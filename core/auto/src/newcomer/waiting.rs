@@ -29,6 +29,15 @@ impl WaitKind {
 }
 
 impl Newcomer {
+    /// True if the host has looked for its cluster, and only an operator or a failure can end its wait.
+    pub fn is_settled(&self) -> bool {
+        let awaits_operator = !self.waiting.reason.is_empty() && self.check_may_found(None).is_err();
+        match self.wait_kind() {
+            WaitKind::Founding => awaits_operator,
+            kind => kind == WaitKind::Spare,
+        }
+    }
+
     pub fn wait_kind(&self) -> WaitKind {
         match self.target {
             0 if self.ticket.joins_only => WaitKind::Cluster,

@@ -10,7 +10,7 @@ use crate::{
     tokens::tokens,
     waiting_pages::WaitingPages,
 };
-use auto::{Action, Beginning, Newcomer, WaitKind};
+use auto::{Action, Beginning, Newcomer};
 use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
 use start::{Next, Question, Start};
@@ -24,7 +24,8 @@ use units::{MemberId, Time};
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
 /// A host that has waited this long reports readiness to systemd, so that it does not hold up the boot. A spare does so at
-/// once. An ordinary founding is over sooner, so the unit still becomes active only when it accepts writes.
+/// once, and so does a host that waits for `quorate cluster bootstrap`. An ordinary founding is over sooner,
+/// so the unit still becomes active only when it accepts writes.
 const STARTUP_MS: u64 = 20_000;
 
 enum Input {
@@ -143,7 +144,7 @@ fn run(
             log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
             init.status(&reason);
         }
-        if now >= Time(STARTUP_MS) || newcomer.wait_kind() == WaitKind::Spare {
+        if now >= Time(STARTUP_MS) || newcomer.is_settled() {
             init.waiting();
         }
         init.turn(now);

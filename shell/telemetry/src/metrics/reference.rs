@@ -53,6 +53,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "quorate_limit_used_bytes",
             "quorate_limit_refusals_total",
             "quorate_limit_refused_age_seconds",
+            "quorate_unfinished_moves",
             "quorate_aside_bytes",
         ],
     ),

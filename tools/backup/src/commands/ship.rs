@@ -113,7 +113,7 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
 /// Also returns the path in `--password-file`.
 fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Failure> {
     if !run.flags.changed("password-file") {
-        return Ok((Session::open(run)?, None));
+        return Ok((local::open(run, local::Reach::Member)?, None));
     }
     if run.flags.changed("password") {
         return Err(bad_args("--password-file excludes --password"));
@@ -127,7 +127,7 @@ fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Fail
     let flag = run.flags.lookup("password").expect("it is a connection flag");
     run.flags.set(flag, &password).map_err(bad_args)?;
 
-    let session = Session::open(run)?;
+    let session = local::open(run, local::Reach::Member)?;
     match &session.config.login {
         // A shell may export `ETCDCTL_USER=NAME:PASSWORD` for other commands, and Go etcd logs the name of a failed login.
         client::Login::Password { user, .. } if user.contains(':') => Err(bad_args(

@@ -11,6 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::ready, stream};
+use local::Agent;
 use object_store::{ObjectStoreExt as _, list::PaginatedListOptions, path::Path};
 use tokio::runtime::Handle;
 
@@ -47,22 +48,32 @@ pub struct Cloud {
     is_confirmed: AtomicBool,
 }
 
+/// Returns the bucket and the prefix in the `rest` of a URL.
+pub fn split_url<'a>(scheme: &str, rest: &'a str) -> Result<(&'a str, &'a str), String> {
+    let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+    // The text is not repeated, because it may hold a password.
+    if bucket.is_empty()
+        || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        || rest.contains('?')
+    {
+        return Err(format!(
+            "the URL must be {scheme}://BUCKET/PREFIX; set the endpoint and the credentials in \
+             environment variables"
+        ));
+    }
+    Ok((bucket, prefix))
+}
+
 impl Cloud {
     /// Opens `SCHEME://BUCKET/PREFIX`, without a request.
-    pub fn open(scheme: &str, rest: &str, may_ask_instance: bool) -> Result<Cloud, String> {
-        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        // The text is not repeated, because it may hold a password.
-        if bucket.is_empty()
-            || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
-            || rest.contains('?')
-        {
-            return Err(format!(
-                "the URL must be {scheme}://BUCKET/PREFIX; set the endpoint and the credentials in \
-                 environment variables"
-            ));
-        }
-
-        Cloud::new(&Settings::read(scheme, may_ask_instance)?, bucket, prefix)
+    pub fn open(
+        scheme: &str,
+        rest: &str,
+        may_ask_instance: bool,
+        agent: Option<&Agent>,
+    ) -> Result<Cloud, String> {
+        let (bucket, prefix) = split_url(scheme, rest)?;
+        Cloud::new(&Settings::read(scheme, may_ask_instance, agent)?, bucket, prefix)
     }
 
     pub(super) fn new(settings: &Settings, name: &str, prefix: &str) -> Result<Cloud, String> {

@@ -2,8 +2,9 @@
 //!
 //! Without credentials, `object_store` would ask the cloud's metadata address. That needs an explicit flag here.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ffi::OsString, time::Duration};
 
+use local::Agent;
 use notation::os_error;
 use object_store::{
     BackoffConfig, ObjectStore, RetryConfig,
@@ -17,6 +18,7 @@ use super::{
     profile,
     transport::{Connector, NamedRegion, TokenFile},
 };
+use crate::flags::INSTANCE;
 
 /// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
 const RETRIES_MAX: usize = 5;
@@ -26,7 +28,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 
 /// The variables that name the file of a Google key. `object_store` quotes a path that it cannot open.
-const KEY_FILE_VARIABLES: [&str; 3] =
+pub const KEY_FILE_VARIABLES: [&str; 3] =
     ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
 
 /// The library panics if one of these variables cannot stand in a header.
@@ -104,21 +106,64 @@ pub struct Settings {
     pub retry: RetryConfig,
 }
 
-impl Settings {
-    pub fn read(scheme: &str, may_ask_instance: bool) -> Result<Settings, String> {
-        let Some(Provider { scheme, prefix, credentials }) =
-            PROVIDERS.into_iter().find(|known| known.scheme == scheme)
-        else {
-            return Err(format!(
-                "unknown kind of backup location {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
-            ));
-        };
+impl Provider {
+    fn find(scheme: &str) -> Result<Provider, String> {
+        PROVIDERS.into_iter().find(|known| known.scheme == scheme).ok_or_else(|| {
+            format!("unknown kind of backup location {scheme:?}; give a directory, or an s3://, gs:// or az:// URL")
+        })
+    }
 
-        // An empty variable counts as unset. A Kubernetes secret that was made from a file often ends with a newline.
-        let all = std::env::vars_os().map(|(name, value)| {
-            (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned())
-        });
-        let variables = all.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty()).collect();
+    /// Keeps this cloud's variables. An empty one counts as unset. A Kubernetes secret that was made from a file often
+    /// ends with a newline.
+    fn select(&self, all: impl IntoIterator<Item = (String, String)>) -> BTreeMap<String, String> {
+        let trimmed = all.into_iter().map(|(name, value)| (name, value.trim().to_owned()));
+        trimmed.filter(|(name, value)| name.starts_with(self.prefix) && !value.is_empty()).collect()
+    }
+
+    fn exported(&self) -> BTreeMap<String, String> {
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        self.select(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+    }
+
+    fn has_credentials(&self, variables: &BTreeMap<String, String>) -> bool {
+        self.credentials.iter().any(|names| names.iter().all(|name| variables.contains_key(*name)))
+    }
+
+    fn lack_of_credentials(&self) -> String {
+        let names = self.credentials[0].join(" and ");
+        format!("no credentials: set {names}, or pass --instance-credentials for those of this machine")
+    }
+}
+
+/// Returns the exported variables of a cloud, for the agents on other hosts. A profile is the operator's own, and is not read.
+///
+/// # Errors
+/// They hold no credentials, and the agents may not ask for their machines' own.
+pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<BTreeMap<String, String>, String> {
+    let provider = Provider::find(scheme)?;
+    let variables = provider.exported();
+    match may_ask_instance || provider.has_credentials(&variables) {
+        true => Ok(variables),
+        false => Err(provider.lack_of_credentials()),
+    }
+}
+
+impl Settings {
+    /// `agent` fills the variables that are not exported. Its credentials count only if the caller has none.
+    pub fn read(scheme: &str, mut may_ask_instance: bool, agent: Option<&Agent>) -> Result<Settings, String> {
+        let provider = Provider::find(scheme)?;
+        let Provider { scheme, credentials, .. } = provider;
+        let mut variables = provider.exported();
+        if let Some(agent) = agent {
+            let has_own = may_ask_instance || provider.has_credentials(&variables);
+            may_ask_instance |= !has_own && agent.has_flag(INSTANCE.name);
+            for (name, value) in provider.select(agent.variables().clone()) {
+                if !has_own || !is_secret(&name) {
+                    variables.entry(name).or_insert(value);
+                }
+            }
+        }
+
         let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
         let mut settings = Settings { scheme, variables, retry };
@@ -134,18 +179,13 @@ impl Settings {
             }
         }
 
-        let is_complete = |settings: &Settings| {
-            credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
-        };
+        let is_complete = |settings: &Settings| provider.has_credentials(&settings.variables);
         let has_half_a_key = credentials[0].iter().any(|name| settings.get(name).is_some());
         if scheme == "s3" && !is_complete(&settings) && !has_half_a_key && !may_ask_instance {
             settings.read_profile()?;
         }
         if !is_complete(&settings) && !may_ask_instance {
-            let names = credentials[0].join(" and ");
-            return Err(format!(
-                "no credentials: set {names}, or pass --instance-credentials for those of this machine"
-            ));
+            return Err(provider.lack_of_credentials());
         }
         Ok(settings)
     }
@@ -185,9 +225,7 @@ impl Settings {
     }
 
     pub fn secrets(&self) -> Vec<String> {
-        let secret =
-            self.variables.iter().filter(|(name, _)| SECRET_PARTS.iter().any(|part| name.contains(part)));
-        secret.map(|(_, value)| value.clone()).collect()
+        self.variables.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.clone()).collect()
     }
 
     /// The variable that names a file of trusted CAs. Only S3 has its own; the other clouds use that of the system's roots.
@@ -310,6 +348,10 @@ impl Settings {
             Some(_) => Err("AWS_REQUEST_CHECKSUM_CALCULATION must be when_supported or when_required".into()),
         }
     }
+}
+
+fn is_secret(variable: &str) -> bool {
+    SECRET_PARTS.iter().any(|part| variable.contains(part))
 }
 
 /// The text leaves the path out, because it may be the credentials by mistake.

@@ -45,10 +45,12 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
 /// Offers the restore under a condition, so that it is never pasted with the other steps.
 pub fn restore(survey: &Survey, condition: &str) -> Step {
     let source = survey.backup.as_ref().map_or_else(|| "--from SOURCE".to_owned(), source_flags);
-    Step::offer(
-        &format!("{condition} (docs/restore.md):"),
-        &format!("quorate restore --data-dir DIR {source}"),
-    )
+    Step::offer(&format!("{condition} (docs/restore.md):"), &format!("{} {source}", restore_command(survey)))
+}
+
+/// The start of a restore's command line, for the host of a member.
+pub fn restore_command(survey: &Survey) -> &'static str {
+    if survey.local_data_dir.is_some() { "quorate restore" } else { "quorate restore --data-dir DIR" }
 }
 
 fn source_flags(backup: &Backup) -> String {

@@ -82,10 +82,16 @@ fn restore(survey: &Survey, kept: &Member) -> Vec<Step> {
     let others = names(survey.members.iter().filter(|member| member.id != kept.id));
     vec![
         Step::note(format!("Stop all members, and move the data directories of {others} aside.")),
-        Step::offer(
-            &format!("On the host of {}, with its data directory as DIR:", kept.label()),
-            "quorate restore --data-dir DIR --use DIR",
-        ),
+        match survey.local_data_dir.as_ref().map(terminal::argument) {
+            Some(dir) => Step::offer(
+                &format!("On the host of {}:", kept.label()),
+                &format!("quorate restore --use {dir}"),
+            ),
+            None => Step::offer(
+                &format!("On the host of {}, with its data directory as DIR:", kept.label()),
+                "quorate restore --data-dir DIR --use DIR",
+            ),
+        },
         Step::note("Follow the steps that this command prints."),
     ]
 }

@@ -284,7 +284,7 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
         Step::offer(
             "Removing this voter needs a quorum. Only if no member can run at that URL, stop a member that \
              has data, and run this on its host:",
-            "quorate restore --data-dir DIR",
+            super::backup::restore_command(survey),
         )
     };
     Some(Finding::new("voter-never-started", Severity::Critical, message).fix([start, otherwise]))

@@ -234,7 +234,7 @@ fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
         restore(survey, advice),
         Step::offer(
             "If they are gone for good, and you have no backup or snapshot:",
-            "quorate restore --data-dir DIR",
+            super::backup::restore_command(survey),
         ),
     ])
 }

@@ -8,7 +8,6 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use session::Session;
 use terminal::{counted, json, name};
 
 use super::{
@@ -70,7 +69,7 @@ fn parse<'a>(run: &'a Invocation<()>, argv: &[Arg]) -> Result<Search<'a>, Failur
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
     session::block_on(async {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Cluster)?;
         let wants_json = session.wants_json()?;
         let search = parse(&run, argv)?;
 

@@ -9,7 +9,7 @@ use cobra::{
 };
 use notation::si_size;
 use serde::Serialize;
-use session::{Session, Shell};
+use session::Shell;
 use terminal::{Align, Colour, Columns, Palette, Raw, argument, counted, grouped, json, name};
 
 use super::{
@@ -77,7 +77,7 @@ impl<'a> Args<'a> {
 /// The key cannot be read or watched.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     session::block_on(async {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Cluster)?;
         let wants_json = session.wants_json()?;
         let Args { key, extent, reveal, only_deletions } = Args::parse(&run)?;
 

@@ -8,7 +8,6 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use session::Session;
 use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
@@ -62,7 +61,7 @@ impl<'a> Args<'a> {
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
     session::block_on(async {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Cluster)?;
         let wants_json = session.wants_json()?;
         let Args { prefix, options } = Args::parse(&run, argv)?;
 

@@ -9,7 +9,6 @@ use cobra::{
     spec::{Command, Positional},
 };
 use serde_json::Value as Json;
-use session::Session;
 use terminal::{Raw, json};
 
 use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_MANAGED, SHOW_SECRETS, connect, not_negative, reveal};
@@ -54,7 +53,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         if wants_yaml {
             run.flags.set(&WRITE_OUT, "simple").expect("any text is a string");
         }
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Cluster)?;
         let wants_json = session.wants_json()?;
         let Args { key, revision, reveal } = Args::parse(&run)?;
 

@@ -14,7 +14,7 @@ use cobra::{
     spec::{Command, Positional},
 };
 use follow::{Interrupt, flags::WORK_DIR};
-use session::{Session, Shell};
+use session::Shell;
 use terminal::{Palette, json};
 use tokio::runtime::Handle;
 
@@ -123,7 +123,7 @@ pub static COMMAND: Command<()> = Command {
 /// The earlier state cannot be read, or a key was not written.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Cluster)?;
         let wants_json = session.wants_json()?;
         let mut args = Args::parse(&run)?;
 

@@ -72,7 +72,7 @@ impl<'a> Input<'a> {
 /// The keys cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     session::block_on(async {
-        let session = Session::open(&mut run)?;
+        let session = local::open(&mut run, local::Reach::Member)?;
         let flags = &run.flags;
         let wants_json = session.wants_json()?;
         let question = question(&run.args, flags)?;

@@ -36,6 +36,12 @@ pub struct Host {
     pub client_urls: Vec<String>,
     /// The peer URLs of all hosts that the member's settings list.
     pub listed_urls: Vec<String>,
+    /// True if the settings have `--initial-cluster-state=auto`.
+    pub is_auto: bool,
+    /// True if the command has found the directories in this host's settings, as it will on the other hosts.
+    pub has_settings: bool,
+    /// The location of this host's backup, if it is no source for lack of its key.
+    pub unread_backup: Option<String>,
 }
 
 impl Host {

@@ -292,6 +292,13 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     lines
 }
 
+pub fn unread_backup(host: &Host) -> Option<String> {
+    let url = argument(host.unread_backup.as_ref()?);
+    Some(format!(
+        "The backup in {url} is encrypted, and may have later writes. To compare it, add --identity with its key file."
+    ))
+}
+
 /// Says what the restore will do, and what will be missing.
 pub fn plan(host: &Host, plan: &Plan) -> String {
     let revision = plan.data().last_write().old_revision;
@@ -318,7 +325,9 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         }
     }
 
-    if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
+    if let Some(advice) = unread_backup(host) {
+        lines.push(advice);
+    } else if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
 
@@ -361,6 +370,33 @@ fn client_url(host: &Host, plan: &Plan) -> String {
     }
 }
 
+/// `line` completes a command, on a line of its own.
+fn other_hosts_step(host: &Host, plan: &Plan, line: impl Fn(&str) -> String) -> String {
+    let hosts = others(host, plan, joining(old_members(plan)));
+    let mut identities: Vec<String> = hosts.into_iter().map(identity_flags).collect();
+    if identities.is_empty() {
+        identities.push("--name NAME --peer-urls URL".into());
+    }
+    let restore = command(&host.directory.data, host.directory.wal.as_deref());
+    let joins: String = match host.has_settings {
+        true => line("quorate restore --join"),
+        false => identities.iter().map(|identity| line(&format!("{restore} --join {identity}"))).collect(),
+    };
+
+    if host.is_auto && host.has_settings {
+        return format!(
+            "Start the member on each other host that has lost its data. It joins by itself, as does a member that is still running.\n\
+             On a host whose member is stopped and has its old data, run this instead. It tells you when to start the member:{joins}"
+        );
+    }
+    format!(
+        "On each other host, stop the member and run that host's command below, which tells you when to start the member.\n\
+         Correct the command if that host has a new address or different directories. Never start a member on its old data.\n\
+         With --initial-cluster-state=auto, an empty host that you start and a member that is still running both join by themselves.\n\
+         If such a member fails to join, the doctor reports a split brain (rival-cluster).{joins}"
+    )
+}
+
 pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
     let is_any_given = |names: &[&str]| names.iter().any(|name| flags.changed(name));
     let has_users = plan.data().remains.as_ref().is_some_and(|it| it.state.auth().is_enabled());
@@ -382,24 +418,14 @@ pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
         ));
     }
 
-    let hosts = others(host, plan, joining(old_members(plan)));
-    let mut identities: Vec<String> = hosts.into_iter().map(identity_flags).collect();
-    if identities.is_empty() {
-        identities.push("--name NAME --peer-urls URL".into());
-    }
-    let restore = command(&host.directory.data, host.directory.wal.as_deref());
-    let joins: String =
-        identities.iter().map(|identity| line(&format!("{restore} --join {identity}"))).collect();
     steps.extend([
-        format!(
-            "On each other host, stop the member and run that host's command below, which tells you when to start the member.\n\
-             Correct the command if that host has a new address or different directories. Never start a member on its old data.\n\
-             With --initial-cluster-state=auto, an empty host that you start and a member that is still running both join by themselves.\n\
-             If such a member fails to join, the doctor reports a split brain (rival-cluster).{joins}"
-        ),
+        other_hosts_step(host, plan, line),
         format!("Check the cluster:{}", line("quorate doctor")),
         "Restart the clients that cache keys, such as kube-apiserver and its controllers.".to_owned(),
-        format!("Start the continuous backup if it is stopped, or save a snapshot:{}", line("etcdctl snapshot save after-restore.db")),
+        format!(
+            "Start the continuous backup if it is stopped, or save a snapshot:{}",
+            line("etcdctl snapshot save after-restore.db")
+        ),
     ]);
 
     let mut text = "Next:".to_owned();

@@ -122,8 +122,10 @@ pub const ROWS: &[Row] = &[
     row("quorate-hash-check-interval", Kind::Duration, "1h", Quorate, "Time between two comparisons of this member's keys with its peers'; 0 for never.").unit("duration"),
     row("quorate-cluster-size", Kind::Uint, "", Quorate, "With --initial-cluster-state=auto: the number of voters. Required without --initial-cluster."),
     row("quorate-cluster-size-file", Kind::Text, "", Quorate, "With auto: a file with the number of voters, which is read again every second.").unit("path"),
-    row("quorate-founding", Kind::Bool, "true", Quorate, "With auto: bootstrap a new cluster if all hosts are empty. Set it \
-        to false once the cluster exists."),
+    row("quorate-founding", Kind::Bool, "true", Quorate, "With auto: bootstrap a new cluster if all hosts are empty. If \
+        false, only `quorate cluster bootstrap` does."),
+    row("quorate-advertise-listed", Kind::Bool, "false", Quorate, "With auto: take the default name and the advertised host \
+        from the entry of --initial-cluster that is this machine."),
     row("quorate-peers-dns", Kind::Text, "", Quorate, "With auto: a peer URL whose host name resolves to the addresses of \
         all hosts.").unit("URL"),
     row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, as URL or name=URL.").unit("path"),
