@@ -26,11 +26,10 @@ initial-cluster-state: new
 heartbeat-interval: 100
 election-timeout: 1000
 
-# Compaction keeps one hour of old revisions. Leave both out under Kubernetes, which compacts by itself.
+# Keep an hour of history, or five minutes while the database is nearly full.
 auto-compaction-mode: periodic
 auto-compaction-retention: 1h
-# Under Kubernetes, set this instead. It compacts revisions older than 5 minutes when the database nears its quota.
-# quorate-reclaim: 5m
+quorate-reclaim: 5m
 
 # 8 GiB. The default is 2 GiB.
 quota-backend-bytes: 8589934592

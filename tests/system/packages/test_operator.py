@@ -1,4 +1,4 @@
-"""Follows the manual through the life of one cluster.
+"""Follows the manual through the life of one static cluster.
 
 The steps come from the pages. The test adds only the reader's own values, the steps that a page gives in words, and checks.
 """
@@ -22,7 +22,6 @@ BACKUP_SETTINGS = "/etc/default/quorate-backup"
 # A busy machine must cause neither an election nor a timeout.
 MEMBER_PATIENCE = Block("ETCD_HEARTBEAT_INTERVAL=300\nETCD_ELECTION_TIMEOUT=3000\n")
 CLIENT_PATIENCE = "export ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=30s"
-
 
 @pytest.mark.timeout(2400)
 def test_pages(host, programs):
@@ -71,7 +70,6 @@ def test_pages(host, programs):
 
     back_up_to_directory(first)
 
-
 @pytest.mark.timeout(2400)
 def test_last_release(host, programs, native):
     """Under load, the manual's steps upgrade a cluster of the last release and roll it back. No write is lost, and the backup has them all."""
@@ -118,7 +116,6 @@ def test_last_release(host, programs, native):
         check_data(members, stage)
         check_backup(members)
 
-
 def check_data(members, stage):
     """Each member runs as the package's user, starts at boot, and lets alice read a new key but not write it."""
     members[0].run(f"etcdctl put config/{stage} {stage}")
@@ -127,7 +124,6 @@ def check_data(members, stage):
         assert member.run("ps -o user= -C etcd; systemctl is-enabled --quiet etcd").split() == ["etcd"]
         member.run(Block(f"{alice} get config/{stage} --print-value-only", stage))
         member.run(Block(f"{alice} put config/{stage} other", "…permission denied"), status=1)
-
 
 def check_backup(members):
     """Each member has a writer, and the backup restores the present revision."""
@@ -139,7 +135,6 @@ def check_backup(members):
         member.run("systemctl is-enabled quorate-backup")
         member.wait_for(Block("systemctl is-active quorate-backup"))
 
-
 def check_cluster(member):
     [check] = Section("migrate.md", "Check the cluster after each member").blocks
     health, alarms, doctor = check.text.splitlines()
@@ -147,27 +142,22 @@ def check_cluster(member):
     assert member.run(alarms) == ""
     assert not re.search("hash-mismatch|revision-mismatch|hashes-unknown", consult(member, Block(doctor)))
 
-
 def consult(member, block):
     """Runs the doctor. It may warn, because the machines share a disk that can be slow."""
     return member.wait_for(Block(f"{block.text.strip()} || [ $? = 1 ]", block.output))
 
-
 def runs_quorate(member):
     return "Quorate" in member.run("/proc/$(systemctl show --value --property MainPID etcd)/exe --version")
 
-
 def status(member):
     return json.loads(member.run("etcdctl endpoint status -w json"))[0]["Status"]
-
 
 def leads(member):
     found = status(member)
     return found["leader"] == found["header"]["member_id"]
 
-
 def deploy(members, *spares):
-    section = Section("production.md", "Start a cluster with systemd")
+    section = Section("static.md", "Start a cluster with systemd")
     install, create, install_secrets, settings, start, check, founded = section.blocks
     for machine in [*members, *spares]:
         machine.run(install)
@@ -188,7 +178,6 @@ def deploy(members, *spares):
         assert member.run(check).count("is healthy") == 3
         member.append(SETTINGS, founded)
 
-
 def add_users(members):
     _, enable, log_in = Section("users.md", "Enable authentication").blocks
     # The cluster already has a root password, which a new file would not change.
@@ -199,14 +188,14 @@ def add_users(members):
     for block in [log_in, *Section("users.md", "Add a user").blocks]:
         members[0].run(block)
 
-
 def start_backup(members):
-    keygen, settings, start, read_log = Section("production.md", "Start a continuous backup").blocks
+    keygen, settings, start, _ = Section("static.md", "Start a continuous backup").blocks
+    read_log = Block("journalctl -u quorate-backup")
     settings = settings.replace("age1…", members[0].run(keygen).split()[-1])
     settings = settings.replace("KEY_ID=…", f"KEY_ID={stores.KEY_ID}").replace("ACCESS_KEY=…", f"ACCESS_KEY={stores.SECRET}")
     settings = settings.replace("eu-central-1", f"us-east-1\nAWS_ENDPOINT_URL=http://{GATEWAY}:{stores.PORT}")
 
-    # The last writer gets the secret twice: as a flag, and as the variable of production.md.
+    # The last writer gets the secret twice: as a flag, and as the variable of static.md.
     twice = settings.replace("BACKUP_ARGS=", "BACKUP_ARGS=--secret-file /etc/etcd/secret ")
     for member, own in zip(members, [settings, settings, twice], strict=True):
         member.append(BACKUP_SETTINGS, own)
@@ -214,7 +203,6 @@ def start_backup(members):
         member.wait_for(Block(read_log.text, "…started the backup…"))
     until("a writer has stored the base", lambda: any("stored the base" in member.run(read_log) for member in members))
     members[0].run(f"export $(grep ^AWS_ {BACKUP_SETTINGS})")
-
 
 def rotate_secret(members):
     create, add, check_added, issue, swap, check_swapped, remove, check_removed, clean = Section("secret.md", "Rotate the secret").blocks
@@ -241,9 +229,8 @@ def rotate_secret(members):
     everywhere(clean)
     everywhere("cd")
 
-
 def replace(old, new, healthy):
-    retire, command, pack, unpack, start, start_writer = Section("members.md", "Replace a member").blocks
+    retire, command, pack, unpack, start, start_writer = Section("static.md", "Replace a member").blocks
     old.run(retire)
     process = healthy.start(command)
     printed = ""
@@ -262,16 +249,14 @@ def replace(old, new, healthy):
     code, printed = healthy.finish(process)
     assert code == 0 and "promoted: it is now a voting member" in printed, printed
     new.run(start_writer)
-    new.run(Section("production.md", "Start a cluster with systemd").blocks[-2])
-
+    new.run(Section("static.md", "Start a cluster with systemd").blocks[-2])
 
 def verify_daily(machine, member):
-    [enable] = Section("production.md", "Verify the backup daily").blocks
+    enable = Section("static.md", "Start a continuous backup").blocks[-1]
     member.send("backup.key", machine)
     member.send(BACKUP_SETTINGS, machine)
     machine.run(enable)
     machine.wait_for(Block("journalctl -u quorate-backup-verify", "…verified; restored…"))
-
 
 def check_upgraded(member, version):
     """Returns the doctor's report."""
@@ -280,12 +265,10 @@ def check_upgraded(member, version):
     member.run(Block(installed.text, installed.output.splitlines()[0].replace("VERSION", version) + "…"))
     return consult(member, doctor)
 
-
 def issue_certificates(member):
     issue, settings = Section("migrate.md", "Roll back").blocks
     member.run(issue.replace("10.0.0.1", member.address))
     member.append(SETTINGS, settings)
-
 
 def roll_back_to_copy(members):
     switch, _ = Section("migrate.md", "Run your copy of Go etcd").blocks
@@ -298,7 +281,6 @@ def roll_back_to_copy(members):
         assert not runs_quorate(member)
         member.run(Block("systemctl show --value --property WatchdogUSec etcd", "0"))
 
-
 def return_from_copy(members):
     _, switch = Section("migrate.md", "Run your copy of Go etcd").blocks
     for member in sorted(members, key=leads):
@@ -307,10 +289,10 @@ def return_from_copy(members):
         check_cluster(member)
         assert runs_quorate(member)
 
-
 def downgrade(members, minor):
-    section = Section("migrate.md", "Downgrade")
-    save, enable, versions, table = section.blocks
+    save, enable, versions = Section("migrate.md", "Downgrade").blocks
+    section = Section("migrate.md", "Downgrade to 3.5 or 3.4")
+    [table] = section.blocks
     first, target = members[0], f"3.{minor}"
     first.run(save)
     first.run(enable.replace("3.6", target).replace("3.7", f"3.{minor + 1}"))
@@ -322,7 +304,6 @@ def downgrade(members, minor):
         member.run(section.quote("systemctl restart etcd"))
         check_cluster(member)
     until("the downgrade has ended", lambda: first.run(table).count("false │\n") == len(members))
-
 
 def roll_back_to_package(members):
     install, start_writer = Section("migrate.md", "Install Debian's package again").blocks
@@ -336,7 +317,6 @@ def roll_back_to_package(members):
         check_cluster(member)
         assert not runs_quorate(member)
 
-
 def prepare_migration(members, minor):
     health, save, doctor, keep = Section("migrate.md", "Prepare").blocks
     members[0].run(health)
@@ -345,7 +325,6 @@ def prepare_migration(members, minor):
     for member in members:
         member.run(f"sed -i /CLUSTER_VERSION_MAX/d {SETTINGS}")
         member.run(keep)
-
 
 def migrate(remaining, members, minor):
     move, cap, install, version = Section("migrate.md", "Migrate").blocks
@@ -359,7 +338,6 @@ def migrate(remaining, members, minor):
         check_cluster(member)
         assert runs_quorate(member)
 
-
 def finish_migration(members):
     section = Section("migrate.md", "Finish the migration")
     [doctor] = section.blocks
@@ -368,7 +346,6 @@ def finish_migration(members):
         member.run(section.quote("systemctl restart etcd"))
         check_cluster(member)
     consult(members[0], doctor)
-
 
 def back_up_to_directory(member):
     create, share = Section("backup.md", "A directory").blocks

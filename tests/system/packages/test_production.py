@@ -1,4 +1,4 @@
-"""Follows docs/production.md word for word, and then loses disks."""
+"""Follows docs/production.md word for word, and then loses disks and a host."""
 
 import pytest
 from backup import stores
@@ -10,7 +10,6 @@ pytestmark = pytest.mark.packaging
 
 COMMANDS_MAX = 10
 DATA = "/var/lib/etcd/default"
-
 
 def set_up(workstation, members):
     """Returns the commands that it has run, each only once. The hosts have the package."""
@@ -29,17 +28,41 @@ def set_up(workstation, members):
     members[0].wait_for(doctor)
     return commands
 
-
 def wipe(member):
     member.run(f"systemctl stop etcd; rm -r {DATA}")
 
+def restore(workstation, member, *stopped):
+    """The other members are empty, running or `stopped`."""
+    command, start, doctor = Section("restore.md", "Restore a cluster").blocks
+    joining = Section("restore.md", "Join a stopped member")
+    [join] = joining.blocks
+    workstation.send("backup.key", member)
+    member.run(command.replace("backup.key", "backup.key --yes"))
+    member.run(start)
+    for other in stopped:
+        process = other.start(join.replace("--join", "--join --yes"))
+        assert any("Start m1 now" in line for line in process.stdout)
+        other.run(joining.quote("systemctl start etcd"))
+        assert other.finish(process)[0] == 0
+    member.wait_for(doctor)
+
+def replace_host(workstation, lost, new, *others):
+    unpack, relist, start = Section("auto.md", "Replace a lost host").blocks
+    [at_once] = Section("members.md", "Replace a member").blocks
+    lost.run("systemctl stop quorate-backup etcd")
+    workstation.send("host.tar", new)
+    new.run(unpack)
+    for machine in [new, *others]:
+        machine.run(relist.replace("10.0.0.4", new.address))
+    new.run(start)
+    others[0].run(at_once.replace("10.0.0.4", new.address))
 
 @pytest.mark.timeout(1200)
 def test_production(host, programs, native):
-    """Ten commands set up TLS, logins and a backup. The cluster replaces a lost disk, and waits for a restore after the loss of all."""
+    """Ten commands set up TLS, logins and a backup. The cluster replaces a lost disk or host, and is restored after the loss of its quorum or of all disks."""
     create_network(host)
     stores.Garage(host.directory)
-    *members, workstation = machines = [Machine(host, number) for number in range(1, 5)]
+    *members, workstation, new = machines = [Machine(host, number) for number in range(1, 6)]
     for number, machine in enumerate(machines, 1):
         machine.upload(package(programs, native), "quorate.deb")
         machine.run("dpkg --install quorate.deb")
@@ -60,7 +83,7 @@ def test_production(host, programs, native):
     workstation.run(Block("journalctl -u quorate-backup-verify", "…verified…"))
 
     wipe(third)
-    third.run(Block("quorate doctor", "…member-down…"), status=1)
+    third.run(Block("quorate doctor", "…member-down…"), status=2)
     third.run("systemctl start etcd")
     third.wait_for(doctor)
 
@@ -77,8 +100,14 @@ def test_production(host, programs, native):
 
     second.run("systemctl stop etcd")
     second.run(Block("quorate restore --yes", "…is encrypted…--identity…"), status=1)
-    workstation.send("backup.key", second)
-    second.run(Block("quorate restore --identity backup.key --yes", "…m2 becomes the only member…at https://10.0.0.2:2380…"))
-    second.run("systemctl start etcd")
-    first.wait_for(doctor)
+    restore(workstation, second)
+
+    # The quorum is lost. One surviving member is stopped.
+    wipe(third)
+    first.run("systemctl stop etcd")
+    third.run("systemctl start etcd")
+    restore(workstation, second, first)
+
+    replace_host(workstation, third, new, first, second)
+    new.wait_for(doctor)
     first.run(Block("etcdctl --cacert app/ca.crt --cert app/tls.crt --key app/tls.key get /app/last --print-value-only", "word"))
