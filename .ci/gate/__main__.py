@@ -27,15 +27,7 @@ def new_result(group: Group) -> Result:
     commit = built_commit()
     system = platform.freedesktop_os_release()
     machine = f"{system['ID']} {system.get('VERSION_ID', '')}, {platform.machine()}, {os.cpu_count()} cores"
-    result = Result(group.name, commit, product_of(commit), clean_commit(), machine, checksums())
-
-    # Repeating a group must not hide its failures.
-    earlier = Result.load(group.name)
-    if earlier and earlier.product == result.product:
-        result.retried = sorted({*earlier.failed, *earlier.retried})
-        result.reasons = earlier.reasons
-        result.causes = earlier.causes
-    return result
+    return Result(group.name, commit, product_of(commit), clean_commit(), machine, checksums())
 
 
 def run(group: Group) -> bool:

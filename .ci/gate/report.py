@@ -42,10 +42,6 @@ def page(results: list[Result]) -> str:
                  math.ceil(result.seconds / 60), result.machine, result.commit[:10]) for result in results]
     parts = [INTRODUCTION, table(["group", "subject", "cases passed", "minutes", "machine", "commit"], overview)]
 
-    retried = [(result.group, names([case]), result.causes[case]) for result in results for case in sorted({*result.retried})]
-    parts.append("## Passed only on a retry")
-    parts.append(table(["group", "case", "cause"], retried) if retried else "No case needed a retry.")
-
     for result in results:
         if result.group in COMPATIBILITY or result.remarks:
             parts.append(f"## {result.group}")

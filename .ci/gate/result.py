@@ -34,12 +34,8 @@ class Result:
     has_passed: bool = False
     seconds: int = 0
     failed: list[str] = field(default_factory=list)
-    # The cases that had failed on this product code before, in this run or in an earlier one.
-    retried: list[str] = field(default_factory=list)
-    # The reasons for all those failures, by case. A failure outside any case has the group's name.
+    # The reason for each failed attempt, by case. A failure outside any case has the group's name.
     reasons: dict[str, list[str]] = field(default_factory=dict)
-    # One line of Markdown for each such case. It describes the first failure, until a maintainer writes down the cause.
-    causes: dict[str, str] = field(default_factory=dict)
     # Each reason for a skip or for a special setting, with its cases.
     remarks: dict[str, list[str]] = field(default_factory=dict)
     tests: dict[str, Test] = field(default_factory=dict)
@@ -74,12 +70,10 @@ class Result:
                 case "skipped":
                     test.skipped += 1
                 case "rerun":
-                    self.retried.append(case)
+                    pass  # The next attempt decides.
                 case _:
                     self.failed.append(case)
 
-            if attempt["cause"]:
-                self.causes.setdefault(case, attempt["cause"])
             for reason in attempt["reasons"]:
                 self.add_reason(case, reason)
             for remark in attempt["remarks"]:

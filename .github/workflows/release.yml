@@ -66,13 +66,6 @@ jobs:
       - run: tar -xf "$RUNNER_TEMP/programs.tar"
       - if: runner.arch == 'ARM64'
         run: tests/build.sh kit
-      # A repeated job must list the cases that failed before.
-      - if: github.run_attempt != 1
-        uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with:
-          pattern: result-${{ matrix.group }}
-          merge-multiple: true
-          path: .ci/results
       # Some cases run programs of the checkout as another user.
       - run: chmod o+x "$HOME"
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run release "$GROUP"

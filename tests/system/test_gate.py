@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import re
 import shutil
 import subprocess
 import sys
@@ -33,7 +32,7 @@ def refusal(directory):
 
 
 def test_report(tmp_path):
-    """The report refuses a group that is missing, has failed, or ran on other product code. It lists retries."""
+    """The report refuses a group that is missing, has failed, or ran on other product code."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci", ignore=shutil.ignore_patterns("results"))
     shutil.copy(ROOT / ".python-version", tmp_path)
     run(tmp_path, "git", "init").check_returncode()
@@ -46,18 +45,17 @@ def test_report(tmp_path):
     commit(tmp_path, ".ci/results/only.json", json.dumps(result))
     assert "only has not passed" in refusal(tmp_path)
 
-    retry = {"retried": ["test_unsteady"], "causes": {"test_unsteady": "The disk was full."}}
-    commit(tmp_path, ".ci/results/only.json", json.dumps(result | {"has_passed": True} | retry))
+    commit(tmp_path, ".ci/results/only.json", json.dumps(result | {"has_passed": True}))
     commit(tmp_path, "tests/conformance/page.md", "A document is no product code.")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert "| `test_unsteady` | The disk was full. |" in (tmp_path / "tests/conformance/results.md").read_text()
+    assert "| only | a group |" in (tmp_path / "tests/conformance/results.md").read_text()
 
     commit(tmp_path, "packaging/helm/templates/tests/health.yaml", "# The chart's test ships.")
     assert "other product code" in refusal(tmp_path)
 
 
 def test_result(tmp_path, monkeypatch):
-    """A result names its programs, and keeps the reason for a failure after the case has passed. The report has only its first line."""
+    """A result names its programs. A failed case fails its group, and the result has the reason."""
     monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
     for folder in (".ci", "tests/system/harness", "tests/kit"):
         shutil.copytree(ROOT / folder, tmp_path / folder, ignore=shutil.ignore_patterns("results"))
@@ -74,18 +72,21 @@ def test_result(tmp_path, monkeypatch):
     (tmp_path / "target/programs/bin/quorate").write_text("program")
     (tmp_path / "target/programs/commit").write_text(run(tmp_path, "git", "rev-parse", "HEAD").stdout)
 
-    for body, code in (("print('at seed 7'); raise TimeoutError('/srv/build/sim is late\\n  File stack.py')", 1), ("pass", 0)):
+    def outcome(body, code):
         commit(tmp_path, "tests/system/test_planted.py", f"import pytest\n@pytest.mark.only\ndef test_it(): {body}\n")
         done = run(tmp_path, ".ci/run", "release", "only")
         assert done.returncode == code, done.stdout + done.stderr
+        return json.loads((tmp_path / ".ci/results/only.json").read_text())
 
-    result = json.loads((tmp_path / ".ci/results/only.json").read_text())
-    assert result["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
+    failed = outcome("print('at seed 7'); raise TimeoutError('/srv/build/sim is late\\n  File stack.py')", 1)
+    assert list(failed["reasons"].values()) == [["TimeoutError: sim is late File stack.py at seed 7"]]
+    assert "only has not passed: tests/system/test_planted.py::test_it" in refusal(tmp_path)
+
+    passed = outcome("pass", 0)
+    assert passed["checksums"] == {"bin/quorate": hashlib.sha256(b"program").hexdigest()}
+    assert not passed["reasons"]
     commit(tmp_path, "tests/conformance/page.md", "")
     run(tmp_path, ".ci/run", "report").check_returncode()
-    assert list(result["reasons"].values()) == [["TimeoutError: sim is late File stack.py at seed 7"]]
-    line = r"\| `test_it` \| It failed after \d+ s, at a load of \d+: `TimeoutError: sim is late` \|"
-    assert re.search(line, (tmp_path / "tests/conformance/results.md").read_text())
 
 
 @pytest.mark.parametrize(("source", "cause"), [

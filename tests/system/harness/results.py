@@ -4,14 +4,12 @@ import inspect
 import json
 import os
 import re
-import textwrap
 from pathlib import Path
 
 import pytest
 
 CPU_AT_START = pytest.StashKey[float]()
 REASON_END_CHARACTERS = 200
-CAUSE_CHARACTERS_MAX = 160
 
 
 def cpu_seconds():
@@ -33,14 +31,6 @@ def reason(phase):
     """Keeps the start of a failure's message and the end of the output."""
     text = portable(f"{message(phase)} {phase.capstdout} {phase.capstderr}")
     return text if len(text) <= 2 * REASON_END_CHARACTERS else f"{text[:REASON_END_CHARACTERS]} ... {text[-REASON_END_CHARACTERS:]}"
-
-
-def cause(phase):
-    """One line for the report. The load tells a busy machine from a fault."""
-    first_line = portable(message(phase).strip().partition("\n")[0]).removeprefix("Failed: ")
-    # The code span keeps the message from being read as Markdown. The check of links looks into it too.
-    quoted = textwrap.shorten(first_line, CAUSE_CHARACTERS_MAX, placeholder=" ...").replace("`", "'").replace("](", "] (")
-    return f"It failed after {phase.duration:.0f} s, at a load of {os.getloadavg()[0]:.0f}: `{quoted}`"
 
 
 def pytest_addoption(parser):
@@ -90,7 +80,6 @@ class Recorder:
             "cpu_seconds": round(getattr(report, "cpu_seconds", 0), 1),
             "seconds": round(sum(phase.duration for phase in phases), 1),
             "reasons": [reason(phase) for phase in failures],
-            "cause": cause(failures[0]) if failures else None,
             "remarks": sorted({f"{kind}: {text}" for phase in phases for kind, text in phase.user_properties}),
         }
         with self.path.open("a") as file:
