@@ -25,7 +25,8 @@ build() (
 # The first build's results tell which variables it had.
 maintainer=$(dpkg-deb --field "$first"/*_"$(dpkg --print-architecture)".deb Maintainer)
 name=$(tar -xOf "$first"/quorate-*.tgz quorate/values.yaml | sed -n 's|^  repository: "\(.*\)/etcd"$|\1|p')
-build "$second" 077 TZ=Pacific/Kiritimati LC_ALL=C.UTF-8 "MAINTAINER=$maintainer" "PUBLISHED_NAME=$name" REGISTRY=
+site=$(tar -xOf "$first"/quorate-*.tgz quorate/alerts/alerts.yaml | sed -n 's|.*runbook_url: \(http.*\)/recovery\.html.*|\1|p' | uniq)
+build "$second" 077 TZ=Pacific/Kiritimati LC_ALL=C.UTF-8 "MAINTAINER=$maintainer" "PUBLISHED_NAME=$name" REGISTRY= "MANUAL_URL=$site"
 
 fail() { echo "reproducible: FAILED: $*" >&2; exit 1; }
 diff --recursive --brief --no-dereference "$first" "$second/target/packages" || fail "the builds differ"

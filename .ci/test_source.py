@@ -9,7 +9,7 @@ pytestmark = pytest.mark.timeout(2 * 3600)
 
 
 @pytest.mark.source
-@pytest.mark.parametrize("name", ["rust-version", "format", "lint", "dependencies", "clippy", "docs", "readme", "full-size", "models"])
+@pytest.mark.parametrize("name", ["rust-version", "format", "lint", "site", "dependencies", "clippy", "docs", "readme", "full-size", "models"])
 def test_check(name):
     """The source passes the linters, Cargo's tests in both sizes, and the models."""
     subprocess.run([ROOT / ".ci/check", name], check=True)

@@ -9,6 +9,7 @@
 #   DIRECTORY    target/packages by default; it is emptied first
 #
 #   PUBLISHED_NAME   The chart's default image is PUBLISHED_NAME/etcd; see name.sh. Without it, the chart asks for an image.
+#   MANUAL_URL       the manual's site, to which the alerts link, also those of `quorate setup`; see link-alerts.sh
 #   MAINTAINER       the Debian package's maintainer, as `NAME <ADDRESS>`; the commit's author by default
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -36,6 +37,7 @@ out=${1:-$target/packages}
 version=$("$here/version.sh")
 # Wrong variables end the build before it compiles.
 "$here/name.sh" >/dev/null
+"$here/link-alerts.sh"
 maintainer=${MAINTAINER:-$(git log -1 --format='%an <%ae>')}
 mailbox='^[^<>[:cntrl:]]+ <[^<>[:space:]]+@[^<>[:space:]]+>$'
 [[ $maintainer =~ $mailbox ]] || { echo "build: MAINTAINER must be 'NAME <ADDRESS>', not '$maintainer'" >&2; exit 2; }

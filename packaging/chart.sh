@@ -1,7 +1,7 @@
 #!/bin/bash
 # Packs the Helm chart twice, as quorate-VERSION.tgz and etcd-VERSION.tgz. They differ only in the chart's name. Flux uninstalls a release
 # whose chart changes its name, so a release of Bitnami's chart needs the second. If name.sh prints a name, their default image
-# is the published one.
+# is the published one. With MANUAL_URL, their alerts link to the manual's site.
 #
 #   chart.sh DIRECTORY
 set -euo pipefail
@@ -17,6 +17,7 @@ for name in quorate etcd; do
     cp -r "$source" "$work/$name"
     sed -i "s/^name: .*/name: $name/" "$work/$name/Chart.yaml"
     cp "$source/../../LICENSE" "$work/$name"
+    "$source/../link-alerts.sh" "$work/$name"/alerts/*
     if [ -n "$published" ]; then
         # A default for image.registry would be put in front of every repository that existing values name.
         sed -i "/^image:/,/^$/ s|^  repository: .*|  repository: \"$published/etcd\"|" "$work/$name/values.yaml"

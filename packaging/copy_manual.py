@@ -3,13 +3,14 @@
 
     copy_manual.py DIRECTORY
 
-A link to a file that is not copied becomes text, with that file's path in the source.
+A link to a file that is not copied becomes text, with that file's path in the source. With MANUAL_URL, the alerts link to the site.
 """
 
 import os
 import re
 import subprocess
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -17,29 +18,36 @@ FILES = [
     "docs", "*.md", ":!tests", ":!*/golden/*",
     "packaging/bitnami", "packaging/helm/alerts", "packaging/helm/examples", "packaging/helm/values.yaml",
 ]
-RELATIVE_LINK = re.compile(r"!?\[(?P<text>[^\[\]]+)\]\((?P<path>[\w./-]+)(#[^)]*)?\)")
+RELATIVE_LINK = re.compile(r"(?P<mark>!?)\[(?P<text>[^\[\]]+)\]\((?P<path>[\w./-]+)(?P<anchor>#[^)]*|)\)")
 
 
-def without_dead_links(page: Path, directory: Path) -> str:
+def tracked(*patterns: str) -> list[Path]:
+    return [Path(line) for line in subprocess.check_output(["git", "ls-files", *patterns], cwd=ROOT, text=True).splitlines()]
+
+
+def target_of(page: Path, link: re.Match[str]) -> Path:
+    return Path(os.path.normpath(page.parent / link["path"]))
+
+
+def relinked(page: Path, places: Mapping[Path, Path]) -> str:
     def replace(link: re.Match[str]) -> str:
-        target = os.path.normpath(page.parent / link["path"])
-        return link[0] if (directory / target).exists() else f"{link['text']} (`{target}` in the source)"
+        target = target_of(page, link)
+        if target not in places:
+            return f"{link['text']} (`{target}` in the source)"
+        return f"{link['mark']}[{link['text']}]({os.path.relpath(places[target], places[page].parent)}{link['anchor']})"
 
     return RELATIVE_LINK.sub(replace, (ROOT / page).read_text(encoding="utf-8"))
 
 
-def main(directory: Path) -> None:
-    files = [Path(line) for line in subprocess.check_output(["git", "ls-files", *FILES], cwd=ROOT, text=True).splitlines()]
-    for file in files:
-        (directory / file).parent.mkdir(parents=True, exist_ok=True)
-        (directory / file).write_bytes((ROOT / file).read_bytes())
-
-    for file in files:
-        if file.suffix == ".md":
-            (directory / file).write_text(without_dead_links(file, directory), encoding="utf-8")
+def copy(places: Mapping[Path, Path], directory: Path) -> None:
+    """Copies each file of the source to its place in the directory, and adjusts the links."""
+    for file, place in places.items():
+        (directory / place).parent.mkdir(parents=True, exist_ok=True)
+        (directory / place).write_bytes(relinked(file, places).encode() if file.suffix == ".md" else (ROOT / file).read_bytes())
+    subprocess.run([ROOT / "packaging/link-alerts.sh", *directory.glob("packaging/helm/alerts/*")], check=True)
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    main(Path(sys.argv[1]))
+    copy({file: file for file in tracked(*FILES)}, Path(sys.argv[1]))

@@ -159,6 +159,8 @@ part_linters() {
     provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
 }
 
+part_site() { provide mdbook from_conda mdbook=0.5.2; }
+
 part_models() { distribution spin; }
 
 part_packages() {

@@ -13,6 +13,7 @@ env:
   GH_REPO: ${{ github.repository }}
   REGISTRY: ${{ vars.REGISTRY }}
   PUBLISHED_NAME: ${{ vars.PUBLISHED_NAME }}
+  MANUAL_URL: ${{ vars.MANUAL_URL }}
   MAINTAINER: ${{ vars.MAINTAINER }}
 jobs:
   build:
@@ -32,7 +33,14 @@ jobs:
         run: packaging/publish.sh --check "$GITHUB_REF_NAME"
       - id: list
         run: echo "groups=$(.ci/run groups ${{ github.event_name == 'schedule' && 'weekly' || '' }})" >>"$GITHUB_OUTPUT"
-      - run: tests/setup.sh packages
+      - run: tests/setup.sh packages site
+      - run: .ci/check site
+      # GitHub Pages expects these two names.
+      - run: tar -cf "$RUNNER_TEMP/artifact.tar" -C target/site .
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: github-pages
+          path: ${{ runner.temp }}/artifact.tar
       - name: Run packaging/build.sh with the pinned Rust
         run: tests/build.sh packages
       # This keeps the packages, and adds the tests' programs.
@@ -142,3 +150,16 @@ jobs:
       - run: packaging/publish.sh "$GITHUB_REF_NAME" target/programs/packages
         env:
           GH_TOKEN: ${{ github.token }}
+
+  # A release candidate leaves the last release's manual in place.
+  site:
+    if: github.event_name == 'push' && vars.MANUAL_URL != '' && !contains(github.ref_name, '-')
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: github-pages
+    permissions:
+      id-token: write
+      pages: write
+    steps:
+      - uses: actions/deploy-pages@368f82528645a54fb793d4d04e342629a3f51346 # v5.0.1

@@ -132,6 +132,28 @@ def check_links(path):
         yield from check_link(path, link)
 
 
+def check_readme_links(path):
+    """The READMEs of code folders are for developers, and the site lacks them."""
+    for link in re.findall(r"\]\(([^):#]*README\.md)", prose(path)):
+        if (path.parent / link).resolve().parent not in (ROOT, ROOT / "docs"):
+            yield f"{label(path)}: the link {link} leads to the README of a code folder"
+
+
+def product_sources():
+    """Returns the product's Rust by path, with the continued lines of its strings joined."""
+    paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell", "tools") for path in (ROOT / top).glob("*/src/**/*.rs"))
+    return {path: re.sub(r"\\\n\s*", "", path.read_text()) for path in paths}
+
+
+def check_citations():
+    """Checks that each page and section exists that a message, a comment or an alert cites."""
+    alerts = {path: path.read_text() for path in (ROOT / "packaging/helm/alerts").iterdir()}
+    for path, text in (product_sources() | alerts).items():
+        for citation in sorted(set(re.findall(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?", text))):
+            if any(check_link(ROOT / "README.md", citation)):
+                yield f"{path.relative_to(ROOT)}: the manual has no {citation}"
+
+
 def help_texts(programs, *command):
     """Returns the help of a command and of all its subcommands, by command line."""
     result = subprocess.run([programs / command[0], *command[1:], "--help"], capture_output=True, text=True)
@@ -170,8 +192,7 @@ def check_commands(path, helps):
 
 def check_messages():
     """Checks that for each message of errors.md, one source file has all its fixed parts."""
-    paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell", "tools") for path in (ROOT / top).glob("*/src/**/*.rs"))
-    sources = [re.sub(r"\\\n\s*", "", path.read_text()) for path in paths]
+    sources = product_sources().values()
     for cell in re.findall(r"^\| (`.*?) \|", prose(ROOT / "docs/errors.md"), re.M):
         for message in re.findall(r"`([^`]+)`", cell):
             if not any(all(part.strip() in source for part in message.split("…")) for source in sources):
@@ -192,8 +213,11 @@ def check_prose(pages, programs):
     helps["quorate"] += helps["etcd"]
     for path in [*pages, *ROOT.glob("*.md"), *(path for pattern in OTHER_PAGES for path in ROOT.glob(pattern))]:
         yield from check_links(path)
-    for path in [*pages, ROOT / "SECURITY.md", ROOT / "packaging/aws.md", ROOT / "packaging/bitnami/README.md"]:
+    for path in [*pages, ROOT / "SECURITY.md"]:
         # This page quotes the flags of other programs.
         if path.name != "performance.md":
             yield from check_commands(path, helps)
+    for path in ROOT.glob("docs/**/*.md"):
+        yield from check_readme_links(path)
+    yield from check_citations()
     yield from check_messages()

@@ -20,7 +20,7 @@ def test_page(host, programs, page):
 
 @pytest.mark.commit
 def test_prose(programs):
-    """The links, commands, flags and error messages that the manual names exist."""
+    """The links, commands, flags and error messages that the manual names exist, and so do the sections that the product cites."""
     failures = list(manual.check_prose(PAGES, programs / "bin"))
     assert not failures, "\n".join(failures)
 
