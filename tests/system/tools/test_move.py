@@ -83,12 +83,12 @@ class Witness:
     calling: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(CALLS_AT_ONCE))
 
     def request(self, side: int, host: str, operation: dict) -> dict:
-        # The first compare keeps this from being a transaction of the tool.
-        rule = {"key": encoded(f"quorate/moves/in/{self.prefix}"), "target": "MOD", "result": "GREATER", "mod_revision": self.rule_floor}
-        done = call(host, "kv/txn", {"compare": [{"key": encoded("none")}, rule] * side, "success": [operation]})
-        if not done.get("succeeded"):
-            raise Failure("the target has no move")
-        return done
+        if side:
+            rules = call(host, "kv/range", {"key": encoded(f"quorate/moves/in/{self.prefix}")}).get("kvs", [])
+            # A rule takes effect once it names its own create revision.
+            if not any(int(rule["mod_revision"]) > self.rule_floor and json.loads(base64.b64decode(rule["value"])).get("created") for rule in rules):
+                raise Failure("the target has no move")
+        return call(host, "kv/txn", {"success": [operation]})
 
     def call(self, number: int) -> None:
         side = number % 2
