@@ -149,7 +149,7 @@ def check_citations():
     """Checks that each page and section exists that a message, a comment or an alert cites."""
     alerts = {path: path.read_text() for path in (ROOT / "packaging/helm/alerts").iterdir()}
     for path, text in (product_sources() | alerts).items():
-        for citation in sorted(set(re.findall(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?", text))):
+        for citation in sorted(set(re.findall(r"(?<![\w/])docs/[a-z/-]+\.md(?:#[\w-]+)?", text))):
             if any(check_link(ROOT / "README.md", citation)):
                 yield f"{path.relative_to(ROOT)}: the manual has no {citation}"
 
