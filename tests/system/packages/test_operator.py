@@ -125,11 +125,15 @@ def check_data(members, stage):
         member.run(Block(f"{alice} get config/{stage} --print-value-only", stage))
         member.run(Block(f"{alice} put config/{stage} other", "…permission denied"), status=1)
 
+def verification(location):
+    """On a member's host, the command first names the settings that it uses."""
+    [verify] = Section("backup.md", "Verify a backup").blocks
+    return Block(verify.text, "…" + verify.output).replace("--from backups", f"--from {location}")
+
 def check_backup(members):
     """Each member has a writer, and the backup restores the present revision."""
     revision = json.loads(members[0].run("etcdctl get config -w json"))["header"]["revision"]
-    [verify] = Section("backup.md", "Verify a backup").blocks
-    verify = verify.replace("--from backups", "--from s3://backups/etcd")
+    verify = verification("s3://backups/etcd")
     members[0].wait_for(verify.replace("restored … up to revision …", f"restored … up to revision {revision} at …"))
     for member in members:
         member.run("systemctl is-enabled quorate-backup")
@@ -349,11 +353,10 @@ def finish_migration(members):
 
 def back_up_to_directory(member):
     create, share = Section("backup.md", "A directory").blocks
-    [verify] = Section("backup.md", "Verify a backup").blocks
     member.run(create)
     member.append(BACKUP_SETTINGS, Block("BACKUP_URL=/mnt/backup\n"))
     member.run("systemctl restart quorate-backup")
-    member.wait_for(verify.replace("--from backups", "--from /mnt/backup"))
+    member.wait_for(verification("/mnt/backup"))
     # The writer renames its files, which could make them vanish under chgrp.
     member.run("systemctl stop quorate-backup")
     member.run(share.replace("GROUP", "etcd"))
