@@ -1,5 +1,5 @@
 # Complete values for a release that still runs Bitnami's chart 8. They state that chart's defaults, so give your own values AFTER this
-# file. packaging/bitnami/README.md shows how to copy Bitnami's Secrets.
+# file. docs/bitnami.md shows how to copy Bitnami's Secrets.
 complete: true
 
 image:
