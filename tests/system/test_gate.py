@@ -72,7 +72,7 @@ def test_result(tmp_path, monkeypatch):
     (tmp_path / "target/programs/bin/quorate").write_text("program")
     (tmp_path / "target/programs/commit").write_text(run(tmp_path, "git", "rev-parse", "HEAD").stdout)
 
-    def outcome(body, code):
+    def outcome(body: str, code: int) -> dict:
         commit(tmp_path, "tests/system/test_planted.py", f"import pytest\n@pytest.mark.only\ndef test_it(): {body}\n")
         done = run(tmp_path, ".ci/run", "release", "only")
         assert done.returncode == code, done.stdout + done.stderr

@@ -10,6 +10,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+from collections.abc import Iterator
 
 from . import scaffolding
 
@@ -132,20 +133,20 @@ def check_links(path):
         yield from check_link(path, link)
 
 
-def check_readme_links(path):
+def check_readme_links(path: pathlib.Path) -> Iterator[str]:
     """The READMEs of code folders are for developers, and the site lacks them."""
     for link in re.findall(r"\]\(([^):#]*README\.md)", prose(path)):
         if (path.parent / link).resolve().parent not in (ROOT, ROOT / "docs"):
             yield f"{label(path)}: the link {link} leads to the README of a code folder"
 
 
-def product_sources():
+def product_sources() -> dict[pathlib.Path, str]:
     """Returns the product's Rust by path, with the continued lines of its strings joined."""
     paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell", "tools") for path in (ROOT / top).glob("*/src/**/*.rs"))
     return {path: re.sub(r"\\\n\s*", "", path.read_text()) for path in paths}
 
 
-def check_citations():
+def check_citations() -> Iterator[str]:
     """Checks that each page and section exists that a message, a comment or an alert cites."""
     alerts = {path: path.read_text() for path in (ROOT / "packaging/helm/alerts").iterdir()}
     for path, text in (product_sources() | alerts).items():
