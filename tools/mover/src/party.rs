@@ -199,11 +199,23 @@ impl Party {
         let put = vec![Request::RequestPut(pb::PutRequest { key, value, ..pb::PutRequest::default() })];
         match self.txn(compare.clone(), put.clone()).await {
             // Go etcd would refuse the second request, and so diverge. The first may have been applied in spite of its error.
-            Err(Error::Call(_, error)) if error.is(EtcdError::NoSpace) && self.members().await.is_ok() => {
+            Err(Error::Call(_, error)) if error.is(EtcdError::NoSpace) => {
+                self.members().await?;
                 compare.push(modified(&KeyRange::one(BEYOND_QUOTA), CompareResult::Greater, -1));
                 self.txn(compare, put).await?.ok_or(Error::Contended).map(Some)
             }
             written => written,
+        }
+    }
+
+    /// Rules are written even to a full cluster, but its new clients could write nothing.
+    pub async fn refuse_alarm(&self) -> Result<()> {
+        match self.call(&method::ALARM, pb::AlarmRequest::default()).await?.alarms.first() {
+            Some(raised) => Err(Error::Refused(format!(
+                "the target has the alarm {}, and takes no writes; run `quorate doctor` there",
+                raised.alarm().as_str_name()
+            ))),
+            None => Ok(()),
         }
     }
 

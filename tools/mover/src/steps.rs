@@ -207,6 +207,7 @@ impl Mover<'_> {
         if members.iter().any(|member| member.revision < to.claim.0) {
             return Err(Error::Passing("a member of the target lags behind".into()));
         }
+        target.refuse_alarm().await?;
         let asked_at = Instant::now();
         try_join!(source.revision(), writer.target.revision())?;
         self.pause_max.update(|pause| pause.max(asked_at.elapsed() * PAUSE_ROUND_TRIPS));

@@ -20,7 +20,7 @@ use member::Confirmation;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use state::{auth::Access, kv::HeaderFields, lease::Renewal};
-use std::{collections::VecDeque, mem};
+use std::collections::VecDeque;
 use units::Time;
 
 /// Maximum number of unanswered requests per stream. The stream fails if its client sends more. A client may renew all its
@@ -218,17 +218,21 @@ impl Stream {
         self.further_max = FURTHER_MAX.min(FORWARD_GROWTH * (1 + renewed.further.len()));
     }
 
-    /// Answers the oldest request. A `ttl` of 0 means that the lease does not exist.
-    fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
-        let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
-        let header = mem::take(&mut self.oldest).header;
-        self.oldest.request = self.queue.pop_front();
+    /// Makes the next request the oldest.
+    fn advance(&mut self) {
+        self.oldest = Progress { request: self.queue.pop_front(), ..Progress::default() };
         // If the queue had grown large enough to be charged to the memory budget and is empty again, free its memory and the
         // charge.
         if self.queue.is_empty() && self.charge.take().is_some() {
             self.queue = VecDeque::new();
         }
+    }
 
+    /// Answers the oldest request. A `ttl` of 0 means that the lease does not exist.
+    fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
+        let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
+        let header = self.oldest.header.take();
+        self.advance();
         env.outbox.send(self.id, |out| {
             if let Some((fields, revision)) = header {
                 fields.encode(revision, out);
@@ -271,6 +275,8 @@ impl Stream {
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
                 Renewal::NotPrimary => self.forward(lease, env),
                 Renewal::Expired => return Ok(StreamState::AwaitsRevocation),
+                // A frozen lease may return to service, so its client must not give it up. It repeats an unanswered renewal.
+                Renewal::Refused(_) if self.is_mixed && Self::is_frozen(lease, env) => self.advance(),
                 Renewal::Refused(_) if self.is_mixed => self.respond(0, env),
                 Renewal::Refused(reject) => return self.refuse(&reject, env),
                 Renewal::ClearCheckpoint => {
@@ -280,6 +286,11 @@ impl Stream {
             }
         }
         Ok(StreamState::Open)
+    }
+
+    fn is_frozen(lease: i64, env: &Env<'_>) -> bool {
+        let state = env.member.state();
+        state.moves().freezing_lease(state.leases(), lease).is_some()
     }
 
     /// Handles the renewal of a moved lease. Only an error can name the lease's new cluster, but it ends the stream, and the

@@ -180,18 +180,30 @@ fn a_lagging_member_renews_no_moved_lease() {
 
 #[test]
 fn a_moved_lease_costs_no_other_on_its_stream() {
-    let mut cluster = leased(100);
-    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: 8, ttl: 100 });
-    set(&mut cluster, Stage::Moved);
-    let call = cluster.send(
-        LEADER,
-        "root",
-        "LeaseKeepAlive",
-        pb::LeaseKeepAliveRequest { id: LEASE }.encode_to_vec(),
-    );
-    renew_at_once(&mut cluster, LEADER, call, [LEASE, 8, LEASE].into_iter());
-    pass(&mut cluster, 1);
-    assert_eq!(renewals(&cluster, call), [(LEASE, 0), (LEASE, 0), (8, 100), (LEASE, 0)]);
+    let gone = [(LEASE, 0), (LEASE, 0), (8, 100), (LEASE, 0)];
+    for (stage, expected) in
+        [(Stage::Moved, &gone[..]), (Stage::Fenced, &[(8, 100)]), (Stage::Arriving, &[(8, 100)])]
+    {
+        let mut cluster = leased(100);
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: 8, ttl: 100 });
+        set(&mut cluster, stage);
+        let request = pb::LeaseKeepAliveRequest { id: LEASE }.encode_to_vec();
+        let call = cluster.send(LEADER, "root", "LeaseKeepAlive", request);
+        renew_at_once(&mut cluster, LEADER, call, [LEASE, 8, LEASE].into_iter());
+        pass(&mut cluster, 1);
+        assert_eq!(renewals(&cluster, call), expected, "{stage:?}");
+    }
+}
+
+#[test]
+fn a_mirror_with_the_same_revisions_does_not_obey_a_rule() {
+    let [source, mirror] = &mut [leased(100), leased(100)];
+    set(source, Stage::Moved);
+    let created = state(source, LEADER).moves().get(Side::Source, b"/a/").unwrap().rule.created;
+    for created in [0, created] {
+        mirror.write("Txn", &txn(Vec::new(), Request::RequestPut(rule("/a/", Stage::Moved, created))));
+    }
+    assert_eq!(call(mirror, "Put", &put("/a/k", 1)), Ok(()));
 }
 
 #[test]

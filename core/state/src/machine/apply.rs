@@ -275,7 +275,7 @@ impl State {
             }
             Command::Txn(request) => {
                 let cost = if context.quota_bytes.is_some() { space::txn_cost(&request) } else { 0 };
-                let raised = moves::raised_revision(&request);
+                let raised = moves::raised_revision(&request, self.revision());
                 let outcome = Outcome::of(self.store.txn(request, raised, self.options.txn_keys_max))?;
                 self.within_quota(cost, context, outcome)
             }

@@ -32,16 +32,22 @@ pub fn is_beyond_quota(txn: &TxnRequest) -> bool {
         && matches!((&txn.success[..], &txn.failure[..]), ([op], []) if is_rule(op))
 }
 
-/// Returns the revision to which a transaction raises the store if its compares hold. Only `quorate move` does that, when
-/// it begins with the target's rule.
+/// A cluster's first rule skips up to this many revisions. It is small, since a compaction by revision counts them.
+const GAP_MAX: u64 = 500;
+
+/// Returns the revision to which a transaction raises the store from `revision`, if its compares hold. Only `quorate move`
+/// does that, when it begins with a rule. The target rises above the source. Either leaves a gap, because a mirror may have
+/// the same revisions until then, and its copy of the rule must not get the same create revision.
 #[inline]
-pub fn raised_revision(txn: &TxnRequest) -> Option<i64> {
+pub fn raised_revision(txn: &TxnRequest, revision: i64) -> Option<i64> {
     if !is_movers(txn) {
         return None;
     }
     let Some(Request::RequestPut(put)) = &txn.success.first()?.request else { return None };
     let (side, rule) = (Side::of_key(&put.key)?.0, Rule::of_value(&put.value)?);
-    (side == Side::Target && rule.stage == Stage::Arriving && rule.base < REVISION_END).then_some(rule.base)
+    let floor = if rule.created == 0 { revision + 2 + (rule.id % GAP_MAX) as i64 } else { 0 };
+    let base = if side == Side::Target && rule.stage == Stage::Arriving { rule.base } else { 0 };
+    Some(floor.max(base)).filter(|raised| (1..REVISION_END).contains(raised))
 }
 
 impl Moves {
