@@ -1,5 +1,5 @@
 # Complete values for a new cluster. docs/helm.md shows how to make the Secret.
-# `founding` is unset, so empty pods may found a cluster only until it has first run.
+# `founding` is unset, so empty pods may bootstrap a cluster only until it has first run.
 complete: true
 
 image:
@@ -18,8 +18,13 @@ networkPolicy:
   # Give your clients this label. The pod of `helm test` has it, if the release is named `my`.
   clientsFrom:
     - podSelector: {matchLabels: {my-etcd-client: "true"}}
-  # The backup needs its store, and the record of the founding needs the API server.
+  # The backup needs its location, and the record of the bootstrap needs the API server.
   egress: [{}]
+
+# Keep an hour of history, or five minutes while the database is nearly full.
+autoCompactionRetention: 1h
+extraEnvVars:
+  - {name: ETCD_QUORATE_RECLAIM, value: 5m}
 
 persistence:
   size: 8Gi
