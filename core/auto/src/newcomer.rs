@@ -115,7 +115,10 @@ impl Newcomer {
         let old_members = dir.has_snapshot_files()?.then(|| members_of_remains(&dir));
         let ticket = dir.ticket()?;
         if old_members.is_some() && ticket.is_none() {
-            log::warn!("wal-dir":% = dir.layout.wal_dir.display(); "found a database but no log; if the log is elsewhere, correct --wal-dir");
+            log::warn!(
+                "wal-dir":% = dir.layout.wal_dir.display();
+                "found a database but no WAL; if the WAL is elsewhere, correct --wal-dir"
+            );
         }
 
         // A database proves that a cluster has existed, unless it has no members, and an earlier ticket explains it as the
@@ -239,7 +242,7 @@ impl Newcomer {
                 Ok(beginning) => {
                     if self.dir.has_snapshot_files()? {
                         let path = self.dir.set_aside(Old::Member)?;
-                        log::warn!(path:% = path.display(); "moved aside a database that has no log");
+                        log::warn!(path:% = path.display(); "moved aside a database that has no WAL");
                     }
                     return Ok(vec![Action::Begin(beginning)]);
                 }
@@ -408,10 +411,10 @@ fn found(plan: &Plan, host: &Host, round: &Round, is_unasked: bool) -> Beginning
             action = "if these hosts had data, stop them, and mount their volumes or restore a backup; otherwise set \
                       --quorate-founding=false once the cluster runs",
             see = "docs/auto.md#prevent-a-second-bootstrap";
-            "founding a new, empty cluster"
+            "bootstrapping a new, empty cluster"
         );
     } else {
-        log::info!("cluster-id":% = cluster_id, founders:serde; "founding a new, empty cluster");
+        log::info!("cluster-id":% = cluster_id, founders:serde; "bootstrapping a new, empty cluster");
     }
 
     let running = round.members().find(|report| report.cluster_id == plan.cluster_id());

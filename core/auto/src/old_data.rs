@@ -12,7 +12,7 @@ use std::{io, path::PathBuf};
 pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
     if reason == Rejoin::FoundingFailed && !dir.has_only_bootstrap_entries() {
         return Err(io::Error::other(
-            "the founding seemed to have failed, but this member has an entry of a leader; its data stays. Start it again",
+            "the bootstrap seemed to have failed, but this member has an entry of a leader; its data stays. Start it again",
         ));
     }
 
@@ -34,7 +34,11 @@ pub(crate) fn delete_contained(dir: &DataDir) -> io::Result<()> {
         if read_copy(dir, *number).is_some_and(|copy| newest.contains(&copy))
             && let Err(error) = dir.delete_copy(*number)
         {
-            log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+            log::warn!(
+                error:%,
+                action = "correct the owner of the file and of its directory, or move the file away";
+                "failed to purge an old file; it stays"
+            );
         }
     }
     Ok(())

@@ -13,7 +13,7 @@ pub enum Flaw {
     PageSize(usize),
     #[error("checksum mismatch")]
     Checksum,
-    #[error("its layout is damaged")]
+    #[error("its layout is corrupted")]
     Layout,
     #[error("transaction {written} has overwritten this page of transaction {txid}")]
     Overwritten { written: u64, txid: u64 },

@@ -47,7 +47,9 @@ pub enum Error {
     #[error("{0}")]
     Io(#[from] std::io::Error),
     /// Another process has locked the file at this path.
-    #[error("{0} is flocked by another process: an etcd is running on this data directory")]
+    #[error(
+        "{0} is flocked by another process: an etcd is running on this data directory; stop it, or correct --data-dir"
+    )]
     Locked(String),
     /// The file system has refused to rename a defragmented copy over the database file. An SMB share does so while the
     /// database file is open.

@@ -18,7 +18,7 @@ const VERSION_ROWS: [(Bucket, &[u8]); 2] =
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this data is of etcd {0}, and this program reads data up to {release}; nothing was changed. Start the newer \
-     release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/migrate.md",
+     release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/migrate.md#downgrade",
     release = SERVER.short()
 )]
 pub struct NewerData(pub String);

@@ -90,7 +90,7 @@ impl DataDir {
     pub fn ticket<T: DeserializeOwned>(&self) -> io::Result<Option<Ticket<T>>> {
         let path = self.layout.marker(Marker::Newcomer);
         let damaged =
-            |error| format!("{} is damaged ({error}); it holds no keys, so delete it", path.display());
+            |error| format!("{} is corrupted ({error}); it holds no keys, so delete it", path.display());
         let parse =
             |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|it| io::Error::other(damaged(it)));
         self.read(Marker::Newcomer)?.map(parse).transpose()

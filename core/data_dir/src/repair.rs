@@ -71,7 +71,7 @@ impl Damage {
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = if self.is_failed_read { "cannot be read" } else { "is damaged" };
+        let state = if self.is_failed_read { "cannot be read" } else { "is corrupted" };
         write!(f, "the {} of this member {state}: {}", self.part, self.evidence)
     }
 }

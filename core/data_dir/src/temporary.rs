@@ -9,7 +9,11 @@ impl DataDir {
         let snap_dir = &self.layout.snap_dir;
         for name in self.disk.list(snap_dir)?.iter().filter(|name| is_temporary(name)) {
             if let Err(error) = self.disk.remove_file(&snap_dir.join(name)) {
-                log::warn!(error:%, see = "docs/errors.md"; "failed to remove a temporary file; it stays");
+                log::warn!(
+                    error:%,
+                    action = "correct the owner of the file and of its directory, or move the file away";
+                    "failed to remove a temporary file; it stays"
+                );
             }
         }
         Ok(())

@@ -40,7 +40,7 @@ pub enum Fault {
         "this member has committed another entry at index {} than the cluster of the leader {:x}, as when the members' \
          volumes were restored from different moments. It may hold writes that the cluster lacks, so its files are \
          unchanged. To keep the cluster's data, move this data directory aside, and start the member with \
-         --initial-cluster-state=existing; to keep this member's, see docs/split-brain.md",
+         --initial-cluster-state=existing; to keep this member's, see docs/split-brain.md#the-members-logs-have-diverged",
         .0.index, .0.leader
     )]
     OtherHistory(crate::raft::Conflict),

@@ -97,7 +97,7 @@ pub enum Error {
     Raft(#[from] crate::raft::Refused),
     #[error(
         "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
-         changed. Use another member, or `quorate restore` (docs/restore.md)"
+         changed. Use another member, or `quorate restore` (docs/restore.md#restore-a-cluster)"
     )]
     NotMember,
     /// The membership of a restore by `etcdctl` 3.4 cannot be read. The reason is `None` if no intact `.snap` file exists.
@@ -119,16 +119,17 @@ pub enum Error {
     BackendMismatch { path: String, index: Index, snapshot: Index },
     #[error("membership: too many learner members in cluster")]
     TooManyLearners,
-    #[error("entry {index} of the log is no configuration change: {reason}")]
+    #[error("entry {index} of the WAL is no configuration change: {reason}")]
     ConfChange { index: Index, reason: prost::DecodeError },
-    #[error("the log ends at entry {last} ({end}), but entries up to {needed} were {what}")]
+    #[error("the WAL ends at entry {last} ({end}), but entries up to {needed} were {what}")]
     LogEndsEarly { last: Index, needed: Index, what: &'static str, end: wal::Place },
     #[error(
-        "there is no log, although {data} holds data. If the log is elsewhere, correct --wal-dir or mount its volume; \
-         if the data is left over from another cluster, move it away"
+        "there is no WAL, although {data} holds data. If the WAL is elsewhere, correct --wal-dir or mount its volume; \
+         if the data is left over from another cluster, move it away; if the WAL is lost, move the data away too, \
+         and resync the member (docs/recovery.md#one-members-data-is-lost)"
     )]
     LogMissing { data: String },
-    #[error("the last segment of the log has {bytes} bytes, but once had {former_bytes} ({end})")]
+    #[error("the last segment of the WAL has {bytes} bytes, but once had {former_bytes} ({end})")]
     LogCut { bytes: u64, former_bytes: u64, end: wal::Place },
     #[error(transparent)]
     NewerData(NewerData),

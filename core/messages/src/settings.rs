@@ -8,7 +8,7 @@ use units::MemberId;
 pub const PATH: &str = "/quorate/settings";
 
 /// The only flags whose values a member reports. None of them holds a secret.
-pub const FLAGS: [&str; 14] = [
+pub const FLAGS: [&str; 15] = [
     "auto-compaction-mode",
     "auto-compaction-retention",
     "cert-file",
@@ -16,6 +16,7 @@ pub const FLAGS: [&str; 14] = [
     "election-timeout",
     "heartbeat-interval",
     "initial-advertise-peer-urls",
+    "initial-cluster-state",
     "listen-client-http-urls",
     "listen-client-urls",
     "listen-peer-urls",

@@ -25,7 +25,6 @@ pub(crate) const TOKEN: u64 = InternalRequester::RootPassword.token();
 const FIRST_REVISION: i64 = 1;
 /// Milliseconds between two logs of the error "cannot enable authentication", which repeats until an operator fixes the cause.
 const REMINDER_MS: u64 = 60_000;
-const SEE: &str = "docs/users.md";
 
 #[derive(Clone)]
 pub struct RootPassword {
@@ -134,7 +133,11 @@ impl RootSetup {
         let Some(password) = &self.password.text else { return Check::Done };
         if !auth.was_ever_enabled() {
             let action = "give every client a user, then start with --quorate-root-password-file";
-            log::warn!(action, see = SEE; "the root password is not used, because this open cluster has held keys");
+            log::warn!(
+                action,
+                see = "docs/users.md#give-the-password-in-a-variable";
+                "the root password is not used, because this open cluster has held keys"
+            );
             return Check::Done;
         }
 
@@ -157,7 +160,11 @@ impl RootSetup {
         };
 
         if !std::mem::replace(&mut self.is_ignored, true) {
-            log::error!(action, see = SEE; "the root password is not used, because {cause}");
+            log::error!(
+                action,
+                see = "docs/users.md#change-the-root-password";
+                "the root password is not used, because {cause}"
+            );
         }
         Check::Pending
     }
@@ -216,7 +223,11 @@ impl RootSetup {
             Step::Propose(request) => _ = member.propose(Payload::Auth(&request)),
             Step::Blocked { reason } if now >= self.reminder_at => {
                 self.reminder_at = now + REMINDER_MS;
-                log::error!(reason, see = SEE; "cannot enable authentication, so no client is served");
+                log::error!(
+                    reason,
+                    see = "docs/users.md#enable-authentication";
+                    "cannot enable authentication, so no client is served"
+                );
             }
             Step::Blocked { .. } => {}
         }

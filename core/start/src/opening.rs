@@ -232,7 +232,7 @@ impl Opener<'_> {
         {
             dir.remove_scratch()?;
             log::warn!(
-                error = evidence.as_str(), see = "docs/recovery.md";
+                error = evidence.as_str(), see = "docs/recovery.md#a-read-fails";
                 "a read had failed, but this member's files have now passed their check; going on with them"
             );
         }
@@ -272,7 +272,7 @@ impl Opener<'_> {
                 "--force-new-cluster acts again, because the only other voter does not answer"
             ),
             (true, false, _) if !found.data.has_log() => log::warn!(
-                action = "remove the flag", see = "docs/restore.md";
+                action = "remove the flag", see = "docs/restore.md#--force-new-cluster";
                 "ignoring --force-new-cluster: this member has no data"
             ),
             (true, false, _) => log::warn!(
@@ -280,7 +280,7 @@ impl Opener<'_> {
                     "remove the flag; to force again, first start once without it, or delete {}",
                     self.dir.layout.marker(Marker::ForceUsed).display()
                 ),
-                see = "docs/restore.md";
+                see = "docs/restore.md#--force-new-cluster";
                 "ignoring --force-new-cluster: it has been set since its last use, and would drop the members added since"
             ),
         }

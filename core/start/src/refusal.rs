@@ -36,7 +36,7 @@ pub enum Refusal {
     Cloned { data_dir: PathBuf, marker: PathBuf },
     /// `spent_force` is the marker that keeps `--force-new-cluster` from acting, if there is one.
     #[error(
-        "this member began empty, and founded a cluster of its own, but a member of its earlier cluster \
+        "this member began empty, and bootstrapped a cluster of its own, but a member of its earlier cluster \
          still runs. To rejoin that cluster, move {} (and any --wal-dir) aside, and start with \
          --initial-cluster-state=existing and all members in --initial-cluster; to keep the new cluster on purpose, stop the \
          other members for good, {}and start once with --force-new-cluster",
@@ -48,7 +48,7 @@ pub enum Refusal {
     Takeover(String),
     #[error(
         "{} is empty, although {} holds this member's data; nothing was changed. Mount its volume, or correct \
-         --data-dir and --wal-dir. If its files are lost, move the others aside too, and refill the member; see \
+         --data-dir and --wal-dir. If its files are lost, move the others aside too, and resync the member; see \
          docs/recovery.md#one-members-data-is-lost",
         .empty.display(),
         .other.display()
@@ -57,8 +57,8 @@ pub enum Refusal {
     #[error("{damage}. {}{obstacle}", if .damage.is_failed_read { "Start it again once its storage works. If the error stays: " } else { "" })]
     Unrepaired { damage: Damage, obstacle: Obstacle },
     #[error(
-        "{} would give up this member's files, but {reason}; nothing was changed. If you have put these files here, \
-         delete that mark; see docs/errors.md",
+        "{} would give up this member's files, but {reason}; nothing was changed. Check --data-dir and --wal-dir. \
+         If you have put a complete, intact set of files there, delete that marker file",
         .marker.display()
     )]
     WrongAdmission { marker: PathBuf, reason: &'static str },

@@ -107,7 +107,7 @@ impl Start {
         if !std::mem::replace(&mut self.has_logged_damage, true) {
             log::error!(
                 path:% = damage.part.path(&self.dir.layout).display(), part:% = damage.part, error = damage.evidence,
-                see = "docs/recovery.md";
+                see = "docs/recovery.md#a-disk-is-damaged";
                 "this member's data cannot be used"
             );
         }
@@ -124,6 +124,7 @@ fn log_replace_command(cluster: &Cluster, id: MemberId) {
     log::warn!(
         "local-member-id":% = format!("{id:x}"),
         run:% = format!("quorate --endpoints={} member replace {id:x} --peer-urls={urls}", endpoints.join(","));
-        "the data of this member is gone, but its cluster still counts on it; start it with --initial-cluster-state=existing to refill it, or replace it"
+        "the data of this member is gone, but its cluster still counts on it; start it with \
+         --initial-cluster-state=existing to resync it, or replace it"
     );
 }

@@ -162,7 +162,11 @@ impl GoChecks {
             self.next_round_at = cx.now + election_ms;
             if cx.member.apply_rule().holds_entry() && may_report {
                 self.next_report_at = cx.now + REPORT_INTERVAL_MS;
-                log::error!(see = "docs/migrate.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
+                log::error!(
+                    action = "start another member, or repair the network",
+                    see = "docs/migrate.md#older-patch-releases";
+                    "the result of the next entry depends on the release of the other members; waiting for one of them to answer"
+                );
             }
             return;
         }
@@ -175,7 +179,11 @@ impl GoChecks {
             out.events.push(Event::ChecksChosen(choice));
         }
         if choice.checks != before.checks {
-            log::info!(checks:serde = choice.checks, see = "docs/migrate.md"; "applying entries with the permission checks of the Go members");
+            log::info!(
+                checks:serde = choice.checks,
+                see = "docs/migrate.md#older-patch-releases";
+                "applying entries with the permission checks of the Go members"
+            );
         }
 
         let conflict =
@@ -185,7 +193,7 @@ impl GoChecks {
             && may_report
         {
             self.next_report_at = cx.now + REPORT_INTERVAL_MS;
-            log::warn!(see = "docs/migrate.md"; "{advice}");
+            log::warn!(see = "docs/migrate.md#older-patch-releases"; "{advice}");
         }
 
         cx.member.confirm_apply_rule(choice, conflict, round.asked_at);

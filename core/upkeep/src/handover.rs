@@ -65,7 +65,7 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Reason::SlowLog => "its log is much slower than the logs of the other members",
+            Reason::SlowLog => "its WAL is much slower than the logs of the other members",
             Reason::HungDatabase => "its database file does not respond",
             Reason::FullDisk => "its disk is about to fill",
             Reason::Outvoted => "its data differs from a majority's",
@@ -124,7 +124,7 @@ impl Handover {
             self.last_followed = self.now;
         } else if self.blocking_ticks > STEP_DOWN_TIMEOUTS * timeout {
             log::error!(
-                "local-member-id":% = hex(id), see = "docs/recovery.md";
+                "local-member-id":% = hex(id), see = "docs/split-brain.md#the-members-data-differs";
                 "stepping down instead of sending a snapshot, because this member's data differs from a majority's"
             );
             member.node_mut().step_down();
@@ -177,7 +177,12 @@ impl Handover {
 
         if let Some(reason) = reason {
             if self.trouble.is_none() {
-                log::warn!("local-member-id":% = hex(id), reason:% = reason; "this member should not lead");
+                log::warn!(
+                    "local-member-id":% = hex(id), reason:% = reason,
+                    action = "check its disk; replace the member unless it soon logs that it is fit to lead",
+                    see = "docs/tuning.md#when-a-disk-is-slow";
+                    "this member should not lead"
+                );
             }
             let first_seen = self.trouble.map_or(now, |trouble| trouble.first_seen);
             self.trouble = Some(Trouble { reason, first_seen, last_seen: now });

@@ -119,7 +119,9 @@ impl LateLeader {
         };
 
         log::warn!(
-            "transferee-member-id":% = hex(successor), "delay-ms" = delay * election_ms / ticks, see = "docs/tuning.md";
+            "transferee-member-id":% = hex(successor), "delay-ms" = delay * election_ms / ticks,
+            action = "check this host's network and load",
+            see = "docs/tuning.md#keep-a-distant-member-from-leading";
             "handing over the leadership because this member hears its majority late"
         );
         node.transfer_leader_at_once(successor);

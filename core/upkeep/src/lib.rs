@@ -172,7 +172,13 @@ impl Upkeep {
             // The operator has chosen the restored data, so the running cluster must not overwrite it.
             Some(peers) if self.restored.is_some() => return Err(Fault::RestoredBesideOthers { peers }),
             Some(peers) if !self.has_run_before => {
-                log::error!(peers, see = "docs/recovery.md"; "a running cluster counts on this member, which has none of its data");
+                log::error!(
+                    peers,
+                    action = "check --data-dir, and that its volume is mounted; if the data is lost, resync this \
+                              member",
+                    see = "docs/recovery.md#one-members-data-is-lost";
+                    "a running cluster counts on this member, which has none of its data"
+                );
                 self.has_run_before = true;
             }
             Some(_) => {}

@@ -128,8 +128,8 @@ struct LoggedReason {
 /// Converts raft's evidence that the log lacks acknowledged entries into a fault that reports a corrupt WAL.
 pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostEntries) -> Fault {
     let evidence = format!(
-        "the log ends at entry {last_index}, but this member has acknowledged entries up to {commit} to the leader \
-         {leader:x}; the log was corrupted, truncated, or lost, or its volume went back to an earlier state"
+        "the WAL ends at entry {last_index}, but this member has acknowledged entries up to {commit} to the leader \
+         {leader:x}; the WAL was corrupted, truncated, or lost, or its volume went back to an earlier state"
     );
     Fault::Damage { part: Part::Log, evidence }
 }
@@ -229,7 +229,7 @@ impl Repair {
         }
 
         if self.last_step.replace(step) != Some(step) {
-            log::warn!(step = step.label(), see = "docs/recovery.md"; "repairing this member: {step}");
+            log::warn!(step = step.label(), see = "docs/recovery.md#a-disk-is-damaged"; "repairing this member: {step}");
         }
 
         let listed = cx.member.state().members().iter().map(contacts::of_member).collect();
@@ -266,7 +266,8 @@ impl Repair {
                 Ok(Some(Progress::ReadAgain { needs_refill: true }))
             }
             Outcome::NeedsRefill => {
-                let evidence = "the database is damaged, and the other members send a new one only to a member without a log";
+                let evidence = "the database is corrupted, and the other members send a new one only to a member \
+                    without a WAL";
                 Err(Fault::Damage { part: Part::Log, evidence: evidence.into() })
             }
             Outcome::Admitted(admission) => {
@@ -277,7 +278,8 @@ impl Repair {
                     "the proof needs a member that was silent in raft"
                 );
 
-                log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");
+                log::warn!(term = admission.term; "the other members work without this one; moving its corrupted \
+                    files aside");
                 Ok(Some(Progress::Admitted(self.damage.clone(), admission)))
             }
             Outcome::Repaired => {
@@ -305,7 +307,11 @@ impl Repair {
                 }
                 false => "",
             };
-            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hint}{reason}");
+            log::error!(
+                part:% = self.damage.part,
+                see = "docs/recovery.md#if-the-repair-does-not-finish";
+                "the repair of this member waits: {hint}{reason}"
+            );
             self.reported = Some(LoggedReason { text: reason, at: cx.now });
         }
     }

@@ -381,7 +381,8 @@ impl RestoreCheck {
 
         log::error!(
             revision = member.state().revision(), "differing-peers" = members::names(differing, member),
-            "peers-without-answer" = unknown, action, see = "docs/errors.md";
+            "peers-without-answer" = unknown, action,
+            see = "docs/split-brain.md#a-restored-member-exits";
             "not serving: this member was restored from a backup, and no majority of the voters has the same data"
         );
     }

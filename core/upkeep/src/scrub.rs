@@ -127,7 +127,11 @@ impl Scrub {
         self.step = Step::Idle;
         self.due_at = self.started_at + config.interval_ms;
         if self.has_read_cache {
-            log::warn!(see = "docs/errors.md"; "could not read the database from the device; verified only the kernel's cache");
+            log::warn!(
+                action = "mount /proc. If the file system refuses direct reads, use its own scrub or another file \
+                          system, because the cache can hide corruption until a reboot";
+                "could not read the database from the device; verified only the kernel's cache"
+            );
         } else {
             self.completed_at = Some(cx.now);
         }

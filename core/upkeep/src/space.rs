@@ -88,7 +88,8 @@ impl SpaceNotice {
             }
             SpaceNotice::DiskLow { volume, percent, space } => log::warn!(
                 disk = volume.name(), free = si_size(space.free_bytes), size = si_size(space.total_bytes),
-                action = "free space or enlarge the disk; the member exits when a write fails", see = "docs/errors.md";
+                action = "free space or enlarge the disk; the member exits when a write fails",
+                see = "docs/recovery.md#a-disk-is-full";
                 "at most {percent} % of the disk is free"
             ),
         }

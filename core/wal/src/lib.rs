@@ -61,7 +61,7 @@ pub enum Error {
     #[error("wal: conflicting metadata found")]
     MetadataConflict,
     #[error(
-        "wal: no metadata found: the first record of the log, which says whose it is, is missing or damaged"
+        "wal: no metadata found: the first record of the WAL, which says whose it is, is missing or corrupted"
     )]
     NoMetadata,
     #[error("wal: file not found")]

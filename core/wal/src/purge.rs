@@ -84,7 +84,12 @@ fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bo
 }
 
 fn warn(error: &io::Error) {
-    log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+    log::warn!(
+        error:%,
+        action = "correct the owner of the file and of its directory, or move the file away; until then no later \
+                  file is purged, and the disk fills up";
+        "failed to purge an old file; it stays"
+    );
 }
 
 /// Opens and locks a file. Returns `None` if it is in use.

@@ -342,7 +342,7 @@ impl Wal {
             _ => io::ErrorKind::Other,
         };
         self.failure =
-            Some(Failure { kind, message: format!("an earlier write of the log failed: {error}") });
+            Some(Failure { kind, message: format!("an earlier write of the WAL failed: {error}") });
     }
 
     /// Writes the buffered records to the file, without a sync, if the buffer is full. If the write fails, the next

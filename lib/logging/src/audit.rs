@@ -176,7 +176,12 @@ impl Writer {
         if let Err(error) = &written
             && !self.is_failing
         {
-            log::warn!(error:% = error, see = "docs/errors.md"; "cannot write the audit log; dropping its lines");
+            log::warn!(
+                error:% = error,
+                action = "free disk space, or move the audit log to another disk",
+                see = "docs/audit.md#when-lines-are-lost";
+                "cannot write the audit log; dropping its lines"
+            );
         }
         self.is_failing = written.is_err();
         written.is_ok()

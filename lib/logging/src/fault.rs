@@ -12,7 +12,11 @@ pub fn set_data_dir(path: &Path) {
 /// Logs the fault and ends the process. No data is flushed: what was acknowledged is durable already.
 pub fn die(error: &dyn Display) -> ! {
     let data_dir = DATA_DIR.get().map_or("", String::as_str);
-    crate::fatal!(error:% = error, "data-dir" = data_dir, see = "docs/errors.md"; "stopped after a fault");
+    crate::fatal!(
+        error:% = error, "data-dir" = data_dir,
+        action = "remove the cause in `error`, such as a full or failing disk, and start the member";
+        "stopped after a fault"
+    );
     crate::flush();
     std::process::exit(i32::from(crate::EXIT_FAILURE))
 }

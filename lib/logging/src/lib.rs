@@ -133,7 +133,8 @@ pub fn flush_on_panic() {
 
 /// The line that stands in place of dropped ones.
 fn gap_entry(lines: u64) -> Entry {
-    let fields = [("dropped-lines", log::kv::Value::from(lines)), ("see", "docs/errors.md".into())];
+    let action = "check journald, the container runtime, or the disk of the log file";
+    let fields = [("dropped-lines", log::kv::Value::from(lines)), ("action", action.into())];
     let line = Line {
         level: Level::Warn,
         logger: None,

@@ -96,7 +96,12 @@ impl RotatedFile {
         if let Err(error) = &rotated
             && !self.is_stuck
         {
-            log::warn!(error:% = error, see = "docs/errors.md"; "cannot rotate a log file; it grows beyond its size");
+            log::warn!(
+                error:% = error,
+                action = "let the member write to the file's directory; in a container, mount the directory \
+                          instead of the file";
+                "cannot rotate a log file; it grows beyond its size"
+            );
         }
         self.is_stuck = rotated.is_err();
         rotated.unwrap_or(full)

@@ -29,7 +29,8 @@ pub fn prepare() {
 pub fn describe_panic(panic: &PanicHookInfo) -> String {
     let thread = thread::current();
     let name = thread.name().unwrap_or("<unnamed>");
-    format!("\nthread '{name}' {panic}\nstack backtrace:\n{}", Backtrace::force_capture())
+    let advice = "This is a bug. Please report it with these lines and the output of `etcd --version`.";
+    format!("\nthread '{name}' {panic}\n{advice}\nstack backtrace:\n{}", Backtrace::force_capture())
 }
 
 pub fn host_name() -> String {

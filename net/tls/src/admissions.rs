@@ -133,7 +133,13 @@ impl Admissions {
         let certificates =
             open.iter().zip(was_withdrawn).filter(|(it, was)| it.is_withdrawn() && !was).count();
         if certificates > 0 {
-            log::warn!(certificates; "closing the connections of certificates that are no longer trusted");
+            log::warn!(
+                certificates,
+                action = "if you did not mean to revoke them, put the previous CA file, revocation list or secret \
+                          back",
+                see = "docs/tls.md#revoke-a-certificate";
+                "closing the connections of certificates that are no longer trusted"
+            );
         }
     }
 

@@ -74,7 +74,13 @@ impl<T> FileCache<T> {
                 Err(error) => {
                     state.retry_at = Some(Instant::now() + RETRY_PAUSE);
                     if has_changed {
-                        log::warn!(error = error, see = "docs/errors.md"; "failed to load changed certificates; keeping the previous ones");
+                        log::warn!(
+                            error = error,
+                            action = "finish the renewal, or repair the file before the next start; the files are \
+                                      read again when they change",
+                            see = "docs/tls.md#file-formats";
+                            "failed to load changed certificates; keeping the previous ones"
+                        );
                     }
                 }
             }

@@ -49,7 +49,12 @@ impl PeerCheck {
             if refusal != self.refusal
                 && let Some(error) = &refusal
             {
-                log::warn!(error, see = "docs/errors.md"; "peers would refuse this member's peer certificate");
+                log::warn!(
+                    error,
+                    action = "renew the certificate before any member restarts",
+                    see = "docs/tls.md#which-certificates-are-accepted";
+                    "peers would refuse this member's peer certificate"
+                );
             }
             self.refusal = refusal;
             self.checked = Some(inputs);

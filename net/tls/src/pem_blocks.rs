@@ -5,7 +5,7 @@
 
 use pem::Pem;
 
-const DAMAGED: &str = "a PEM block is damaged or incomplete";
+const DAMAGED: &str = "a PEM block is corrupted or incomplete; repair or remove it";
 
 pub(crate) fn parse(file: &[u8]) -> Result<Vec<Pem>, String> {
     let text = without_comments_and_gaps(&notation::text::decode_lossy(file));

@@ -135,7 +135,7 @@ impl Settings<'_> {
         else {
             return Ok(());
         };
-        let remedy = "use https:// for every member (docs/secret.md converts a running cluster)";
+        let remedy = "use https:// for every member (docs/secret.md#convert-a-running-cluster converts a running cluster)";
         refuse(&secret, format!("{secret} cannot protect the peer URL {url}"), remedy.into())
     }
 

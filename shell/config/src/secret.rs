@@ -25,7 +25,8 @@ pub struct Secret {
 /// An `http` URL among the peers of a member whose peer port the secret guards.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "--quorate-secret-file cannot protect the peer URL {0}; either use https:// for every member (docs/secret.md \
+    "--quorate-secret-file cannot protect the peer URL {0}; either use https:// for every member \
+     (docs/secret.md#convert-a-running-cluster \
      converts a running cluster), or remove --quorate-secret-file"
 )]
 pub struct PlainPeer(pub(super) String);

@@ -46,7 +46,11 @@ pub fn autopilot_settings(config: &Config, cluster_id: u64) -> auto::Config {
 /// The member itself works without this record, and adopts that of its peers.
 fn read_lineage(config: &Config, cluster_id: u64) -> Lineage {
     Lineage::read(&data_dir(config), cluster_id).unwrap_or_else(|error| {
-        log::warn!(error:%; "failed to read member/recovered-from, recovered-at or lineage.json; members from before a recovery may not rejoin by themselves");
+        log::warn!(
+            error:%,
+            action = "delete the file that `error` names; the member gets its content from its peers";
+            "failed to read member/recovered-from, recovered-at or lineage.json; members from before a recovery may not rejoin by themselves"
+        );
         Lineage::default()
     })
 }

@@ -102,7 +102,7 @@ pub fn stop_after_loss(lost: &Lost, log: &LogWriter) -> ! {
         && log.may_remain()
         && let Err(error) = dir.record_lost_segment(&segment)
     {
-        fault::die(&format!("{segment}; failed to mark the log as damaged: {error}"));
+        fault::die(&format!("{segment}; failed to mark the WAL as corrupted: {error}"));
     }
 
     if run.is_stopping {
@@ -139,7 +139,7 @@ pub fn stop_as_stray() -> ! {
     }
 
     fault::die(&format!(
-        "this member was restored from a backup, and founded a cluster of its own, but the cluster with the same ID \
+        "this member was restored from a backup, and bootstrapped a cluster of its own, but the cluster with the same ID \
          still runs on the other members. To use the backup, stop the other members, move their data aside, and start \
          this member again. To rejoin them instead, move {} (and any --wal-dir) aside, and start with \
          --initial-cluster-state=existing and all members in --initial-cluster",

@@ -65,7 +65,7 @@ pub fn wait(config: &Config) {
     exit_if_files();
 
     log::error!(
-        error = lost, see = "docs/errors.md",
+        error = lost, see = "docs/errors.md#a-members-files-were-deleted-or-moved",
         action = "put the data back or restore a backup, and then restart the member. Without data, a restart may bootstrap a \
                   new, empty cluster";
         "{REASON}"

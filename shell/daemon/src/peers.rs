@@ -295,7 +295,12 @@ impl Peers {
 
             // This is only a warning, because a cluster has such URLs while it is converted to a secret.
             for url in member.peer_urls.iter().filter(|url| self.is_guarded && url.starts_with("http:")) {
-                log::warn!(url, see = "docs/secret.md"; "a member has an http peer URL; that host gets all data without the secret");
+                log::warn!(
+                    url,
+                    action = "give that member an https peer URL",
+                    see = "docs/secret.md#convert-a-running-cluster";
+                    "a member has an http peer URL; that host gets all data without the secret"
+                );
             }
         }
     }

@@ -41,10 +41,7 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
     let (kind, options) = split(&config.auth.token_options)?;
     match kind {
         "" => Ok((Kind::None, None)),
-        "simple" => {
-            log::warn!("simple token is not cryptographically signed");
-            Ok((Kind::Simple { ttl_ms: config.auth.token_ttl.as_millis() as u64 }, None))
-        }
+        "simple" => Ok((Kind::Simple { ttl_ms: config.auth.token_ttl.as_millis() as u64 }, None)),
         "jwt" => {
             let keys = Arc::new(Keys::read(&options)?);
             Ok((Kind::Signed(keys.clone()), Some(keys)))

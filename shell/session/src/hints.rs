@@ -61,10 +61,10 @@ pub async fn report(failure: Failure, log: Log) -> Failure {
 async fn hint(client: Client, endpoint: &str, log: Log) -> Option<String> {
     let diagnosis = async {
         match metrics::fetch(&client, endpoint, CallOptions::default()).await {
-            Ok(metrics) => no_leader(&metrics).map(|text| format!("{text}; see docs/recovery.md")),
+            Ok(metrics) => no_leader(&metrics).map(|text| format!("{text}; see docs/recovery.md#members-are-down")),
             Err(_) if probe::lacks_tls(&client, endpoint).await => Some(
                 "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them, \
-                 or --secret-file; see docs/errors.md".to_owned()
+                 or --secret-file".to_owned()
             ),
             Err(_) if log == Log::NamesCauses => None,
             Err(_) => {
@@ -75,7 +75,7 @@ async fn hint(client: Client, endpoint: &str, log: Log) -> Option<String> {
     };
 
     let silent = "no answer; the host is unreachable or stalled, or the member has started and still waits for a quorum, \
-                  which its log would say; see docs/errors.md";
+                  which its log would say; check the host, the firewall and that log";
     let text =
         tokio::time::timeout(PROBE_TIMEOUT, diagnosis).await.unwrap_or_else(|_| Some(silent.to_owned()))?;
     Some(format!("{endpoint}: {text}"))

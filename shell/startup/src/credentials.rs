@@ -29,7 +29,7 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
 
         if side.automatic {
             log::warn!(
-                flag:% = format!("--{prefix}auto-tls"), see = "docs/secret.md";
+                flag:% = format!("--{prefix}auto-tls"), see = "docs/secret.md#convert-a-running-cluster";
                 "automatic TLS admits anyone; remove its flag once all members and clients use the secret"
             );
             let Settings { versions, cipher_suites, .. } = side.settings.clone();

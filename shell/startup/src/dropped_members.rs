@@ -56,6 +56,10 @@ impl DroppedMembers {
                 (format!("dropped {}; what they acknowledged later is lost", names.join(" and ")), advice)
             }
         };
-        log::warn!(action, see = "docs/restore.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
+        log::warn!(
+            action,
+            see = "docs/restore.md#--force-new-cluster";
+            "--force-new-cluster: going on alone at revision {revision}; {outcome}"
+        );
     }
 }

@@ -115,9 +115,10 @@ fn identity(urls: &[String], config: &Config, dialer: &Dialer) -> Identity {
         if let Err(error) = &cluster {
             if round == 0 {
                 log::error!(
-                    "peer-urls":serde = urls, error = error.as_str(), see = "docs/recovery.md";
-                    "the repair of this member waits: its log does not say which member it is, and no intact member \
-                     answers. It reads its files again by itself. Only if a majority is damaged or lost for good, run \
+                    "peer-urls":serde = urls, error = error.as_str(),
+                    see = "docs/recovery.md#if-the-repair-does-not-finish";
+                    "the repair of this member waits: its WAL does not say which member it is, and no intact member \
+                     answers. It reads its files again by itself. Only if a majority is corrupted or lost for good, run \
                      `quorate restore`"
                 );
             }

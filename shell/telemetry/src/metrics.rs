@@ -108,9 +108,11 @@ families! {
     known_peers: Labelled<Gauge, 2> = labelled("etcd_network_known_peers", "1 for each current member.", ["Local", "Remote"]),
 
     // The disk.
-    wal_fsync: One<Histogram> = histogram("etcd_disk_wal_fsync_duration_seconds", "Time to sync the log.", exponential(0.001, 2.0, 14)),
-    wal_write: One<Histogram> = histogram("etcd_disk_wal_write_duration_seconds", "Time to write a record of the log.", exponential(0.001, 2.0, 14)),
-    wal_write_bytes: One<Gauge> = gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log."),
+    wal_fsync: One<Histogram> = histogram("etcd_disk_wal_fsync_duration_seconds", "Time to sync the \
+        WAL.", exponential(0.001, 2.0, 14)),
+    wal_write: One<Histogram> = histogram("etcd_disk_wal_write_duration_seconds", "Time to write a record of the \
+        WAL.", exponential(0.001, 2.0, 14)),
+    wal_write_bytes: One<Gauge> = gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the WAL."),
     backend_commit: One<Histogram> = histogram("etcd_disk_backend_commit_duration_seconds", "Time to commit to the database.", exponential(0.001, 2.0, 14)),
     backend_rebalance: One<Histogram> = histogram("etcd_debugging_disk_backend_commit_rebalance_duration_seconds", "Time of a commit spent to rebalance.", exponential(0.001, 2.0, 14)),
     backend_spill: One<Histogram> = histogram("etcd_debugging_disk_backend_commit_spill_duration_seconds", "Time of a commit spent to spill.", exponential(0.001, 2.0, 14)),

@@ -16,24 +16,31 @@ pub enum Error {
     Encode(std::io::Error),
     #[error("{object} is encrypted; pass the private key with --identity")]
     NoKey { object: String },
-    #[error("wrong key: {object} was encrypted for another key than those in --identity")]
+    #[error(
+        "wrong key: {object} was encrypted for another key than those in --identity; repeat that flag for each \
+        of your private keys"
+    )]
     WrongKey { object: String },
     #[error(
         "{0} is not encrypted, so anyone who can write to the backup location could have forged it; if it is yours, add \
          --unencrypted, and otherwise choose another --chain from `quorate backup list`"
     )]
     Unencrypted(String),
-    #[error("DAMAGED: {object}: {reason}")]
+    #[error(
+        "DAMAGED: {object}: {reason}; put an intact copy of the object back, or restore to an earlier moment or from \
+         another --chain"
+    )]
     Damaged { object: String, reason: String },
     #[error("DAMAGED: {0}")]
     Missing(String),
     #[error(
         "DIFFERENT: at revision {revision} the restored keys have the hash {found}, but the cluster had {recorded}, \
-         as {object} records"
+         as {object} records; report a bug, and to restore anyway, add --skip-hash-check"
     )]
     Different { object: String, revision: i64, recorded: u32, found: u32 },
     #[error(
-        "DIFFERENT: after entry {index} the replay is at revision {found}, but the cluster was at {recorded}, as {object} records"
+        "DIFFERENT: after entry {index} the replay is at revision {found}, but the cluster was at {recorded}, as \
+         {object} records; report a bug, and to restore anyway, add --skip-hash-check"
     )]
     OtherRevision { object: String, index: Index, recorded: i64, found: i64 },
     #[error(

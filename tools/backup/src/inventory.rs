@@ -96,9 +96,20 @@ impl Inventory {
     #[must_use]
     pub fn periods(&self) -> Vec<Period> {
         let spans = self.spans.iter().map(|span| Period::new(*span, false));
-        let mut periods: Vec<_> = spans.chain(self.gaps.iter().map(|gap| Period::new(*gap, true))).collect();
+        let mut periods: Vec<_> = spans.chain(self.gaps.iter().map(|gap| self.gap_period(*gap))).collect();
         periods.sort_by_key(|period| (period.span.from, period.span.until));
         periods
+    }
+
+    /// A restore gives the cluster a new ID, and usually raises its revision without any write.
+    fn gap_period(&self, gap: Span) -> Period {
+        let mut period = Period::new(gap, true);
+        let is_new_cluster =
+            self.spans.iter().any(|span| span.until == gap.from && span.cluster_id != gap.cluster_id);
+        if is_new_cluster && gap.first_revision < gap.last_revision {
+            period.revisions += "; the outage until a restored or new cluster started";
+        }
+        period
     }
 
     /// Names a chain that the listing leaves out.
@@ -212,6 +223,23 @@ mod tests {
             cluster_id: 1,
         };
         gaps(&seconds.map(span)).len()
+    }
+
+    #[test]
+    fn the_gap_before_a_restored_cluster_is_called_an_outage() {
+        let describe = |later_id| {
+            let span = |start, cluster_id| Span {
+                from: Timestamp::from_second(start).unwrap(),
+                until: Timestamp::from_second(start + 1).unwrap(),
+                first_revision: start,
+                last_revision: start,
+                cluster_id,
+            };
+            let spans = vec![span(1, 1), span(90, later_id)];
+            Inventory { gaps: gaps(&spans), spans, ..Inventory::default() }.periods().remove(1).revisions
+        };
+        assert_eq!(describe(1), "1 to 90");
+        assert!(describe(2).starts_with("1 to 90; the outage"));
     }
 
     #[test]

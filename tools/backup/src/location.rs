@@ -33,7 +33,7 @@ impl<'a> Location<'a> {
             // A secret key may contain slashes.
             Some((_, rest)) if rest.contains('@') && is_slip(rest) => Err(Failure::new(
                 exit::BAD_ARGS,
-                "the backup location's URL takes no credentials; export them instead (docs/backup.md, \"Credentials\")",
+                "the backup location's URL takes no credentials; export them instead (docs/backup.md#credentials)",
             )),
             Some((scheme, rest)) if is_scheme(scheme) && scheme != "file" => {
                 Ok(Location::Bucket { scheme, rest })

@@ -156,7 +156,14 @@ impl Writer {
                     }
                 }
                 Err(error) => {
-                    log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
+                    // A restore of the cluster always ends the chain.
+                    let is_restored =
+                        matches!(error, Error::Follow(follow::Error::Lost(follow::Lost::Diverged(_))));
+                    log::log!(
+                        target: LOGGER, if is_restored { log::Level::Info } else { log::Level::Warn },
+                        chain:% = shipper.chain(), reason:% = error;
+                        "stopped writing this chain; the backup continues by itself, if necessary from a new base snapshot"
+                    );
                     if cx.settings.is_write_only && shipper.is_complete() {
                         cx.reports.on_gap(shipper.tip(), &error.to_string());
                     }

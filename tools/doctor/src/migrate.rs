@@ -266,7 +266,7 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
     };
     let advice = Step::note(format!(
         "When you no longer need the rollback, remove {setting} from {name}. \
-         If a tool such as kubespray installs your etcd, first read docs/managers.md."
+         If a tool such as kubespray installs your etcd, first read docs/managers.md#prepare."
     ));
 
     let summary =

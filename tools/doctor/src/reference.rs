@@ -37,7 +37,7 @@ const SECTIONS: &[Section] = &[
         entries: &[
             finding(
                 "backup-missing",
-                "The backup location holds no backup of this cluster, so a restore would give you nothing, or another cluster's data. After a restore, this is normal until the backup agent has uploaded a new base snapshot.",
+                "The backup location holds no backup of this cluster, so a restore would give you nothing, or another cluster's data. After a restore, the finding lasts until the backup agent has uploaded a new base snapshot.",
                 "critical",
             ),
             finding(
@@ -327,7 +327,7 @@ const SECTIONS: &[Section] = &[
             ),
             note(
                 "old-data",
-                "A member keeps old data in [`aside`](../data-directory.md#the-directory-aside), which is normal after a restore, or [a database from before a snapshot](../data-directory.md#the-database-before-a-snapshot).",
+                "A member keeps old data in [`aside`](../data-directory.md#the-directory-aside), for example after a restore, or [a database from before a snapshot](../data-directory.md#the-database-before-a-snapshot).",
                 "Delete the old data once you have a new backup, and are sure that no writes are missing.",
             ),
         ],

@@ -104,13 +104,13 @@ impl Process {
 }
 
 fn refusal(whose: &str, error: &str) -> Finding {
-    let advice = "Change that setting, and restart the member with it, before you migrate or upgrade (docs/migrate.md, \"Flags\").";
+    let advice = "Change that setting, and restart the member with it, before you migrate or upgrade (docs/migrate.md#flags).";
     Finding::new("migrate-setting", Severity::Critical, format!("Quorate refuses {whose} settings: {error}"))
         .fix([Step::note(advice)])
 }
 
 pub(crate) fn unsupported_tls(place: &str, error: &str) -> Finding {
-    let advice = "Replace the certificate or the TLS setting before you migrate (docs/tls.md, \"Which certificates are accepted\").";
+    let advice = "Replace the certificate or the TLS setting before you migrate (docs/tls.md#which-certificates-are-accepted).";
     Finding::new(
         "migrate-certificate",
         Severity::Critical,
@@ -122,7 +122,7 @@ pub(crate) fn unsupported_tls(place: &str, error: &str) -> Finding {
 /// Quorate ignores `--enable-v2`, so it matters only while a member runs Go etcd.
 fn check_v2_api(inspection: &Inspection, whose: &str) -> Option<Finding> {
     let advice = "Before you migrate any member, remove the v2 data, and restart every Go member without --enable-v2 \
-                  (docs/migrate.md, \"v2 data\").";
+                  (docs/migrate.md#v2-data).";
     let message = format!(
         "{whose} settings enable the v2 API; one write through it to a Go member stops every Quorate member"
     );
@@ -218,11 +218,7 @@ pub fn check_host(process: &Process, now: i64) -> Report {
         Err(error) => report.add(refusal("these", &error)),
     }
 
-    report.skip(
-        "v2-data",
-        None,
-        "if a client ever wrote through the v2 API, see docs/migrate.md, \"v2 data\"",
-    );
+    report.skip("v2-data", None, "if a client ever wrote through the v2 API, see docs/migrate.md#v2-data");
 
     let (stage, summary) = match report.worst() {
         Some(Severity::Critical) => (Stage::Blocked, "fix the critical findings first"),
@@ -243,7 +239,7 @@ fn check_root_password(config: &Config, report: &mut Report) {
     let message =
         format!("Quorate does not start with {source:?} if the cluster has never enabled authentication");
     let advice = "Run `etcdctl auth status`. If it says false, enable authentication, or keep the cluster open with \
-                  ALLOW_NONE_AUTHENTICATION=yes (docs/users.md, \"Give the password in a variable\").";
+                  ALLOW_NONE_AUTHENTICATION=yes (docs/users.md#give-the-password-in-a-variable).";
     report.add(Finding::new("migrate-setting", Severity::Warning, message).fix([Step::note(advice)]));
 }
 
@@ -267,7 +263,7 @@ fn check_files(process: &Process, config: &Config, now: i64, report: &mut Report
     monitor.check(now);
     for (path, left) in monitor.time_left(now) {
         if let Some(finding) = expiry(&format!("the certificate {}", path.display()), left) {
-            report.add(finding.fix([Step::note("Renew it (docs/tls.md, \"Renewal\").")]));
+            report.add(finding.fix([Step::note("Renew it (docs/tls.md#renewal).")]));
         }
     }
 }
@@ -289,7 +285,7 @@ fn check_side(settings: &Settings, host: Option<&str>) -> Result<(), String> {
     if let Some(list) = &settings.crl_file
         && !acceptor.refresh(std::time::Instant::now())
     {
-        return Err(format!("the revocation list {} is missing or damaged", list.display()));
+        return Err(format!("the revocation list {} is missing or corrupted", list.display()));
     }
 
     let Some(host) = host else { return Ok(()) };

@@ -8,7 +8,7 @@ use units::Index;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("cannot read a member's log in {dir:?}: {source}; check --data-dir and --wal-dir")]
+    #[error("cannot read a member's WAL in {dir:?}: {source}; check --data-dir and --wal-dir")]
     Log { dir: PathBuf, source: wal::Error },
     #[error(transparent)]
     Lost(#[from] Lost),
@@ -19,7 +19,7 @@ pub enum Error {
     NotLocal(String),
     #[error("the member has refused {call}: {}", explained(.source))]
     Refused { call: &'static str, source: client::Error },
-    #[error("the log in {0:?} is not the one that the running member writes; check --data-dir and --wal-dir")]
+    #[error("the WAL in {0:?} is not the one that the running member writes; check --data-dir and --wal-dir")]
     OtherLog(PathBuf),
     #[error("the member's snapshot is unusable: {0}")]
     Snapshot(String),
@@ -32,10 +32,10 @@ pub enum Error {
         si_size(*.free_bytes), si_size(*.needed_bytes)
     )]
     NoSpace { dir: PathBuf, free_bytes: u64, needed_bytes: u64 },
-    #[error("cannot replay the log in {dir:?}: {source}")]
+    #[error("cannot replay the WAL in {dir:?}: {source}")]
     Replay { dir: PathBuf, source: state::Error },
     /// The state machine itself has failed, and not the disk.
-    #[error("cannot replay the log: {0}")]
+    #[error("cannot replay the WAL: {0}")]
     Unapplied(state::Error),
     #[error("cannot use --password-file: {0}")]
     PasswordFile(String),
@@ -46,15 +46,15 @@ pub enum Error {
 /// Why the log does not continue the entries that were taken from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lost {
-    #[error("the member's log was purged or replaced after entry {0}")]
+    #[error("the member's WAL was purged or replaced after entry {0}")]
     Purged(Index),
     #[error("the member has received a snapshot in place of the entries after {0}")]
     Skipped(Index),
     #[error(
-        "the member's log does not hold entry {0} as it was; the cluster was restored, recovered or emptied"
+        "the member's WAL does not hold entry {0} as it was; the cluster was restored, recovered or emptied"
     )]
     Diverged(Index),
-    #[error("the member's log has not reached entry {0}, which is committed; check --data-dir and --wal-dir")]
+    #[error("the member's WAL has not reached entry {0}, which is committed; check --data-dir and --wal-dir")]
     Behind(Index),
 }
 

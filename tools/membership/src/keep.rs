@@ -85,7 +85,7 @@ fn kept(winner: u64, answer: &Kept) -> String {
     let losers: Vec<String> = answer.defeated.iter().copied().map(hex).collect();
     format!(
         "Cluster {winner:x} is kept. Under auto, the members of {} move their data to the directory aside and join it, once they reach it and it has a leader.\n\
-         Stop any of them that run without auto, and move their data away yourself (docs/split-brain.md).\n\
+         Stop any of them that run without auto, and move their data away yourself (docs/split-brain.md#old-members-return-after-a-restore).\n\
          Restart the clients that have used them and cache keys.",
         losers.join(" and ")
     )
@@ -131,7 +131,7 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
         let command = shell.line(&format!("quorate cluster keep {id}"), &endpoints, &[]);
         lines.push(match side.has_leader {
             _ if is_stranger => "  No restore has recorded that the clusters share their data. To keep this one, stop each member of the other \
-                                 cluster, and run\n  `quorate restore --join` there, which compares the keys (docs/restore.md)."
+                                 cluster, and run\n  `quorate restore --join` there, which compares the keys (docs/split-brain.md#old-members-return-after-a-restore)."
                 .to_owned(),
             true => format!("  To keep it: {command}"),
             false => format!("  To keep it, start a majority of its members, and run: {command}"),

@@ -244,6 +244,14 @@ impl<'a> Replacement<'a> {
         }
 
         let urls = self.options.urls.join(",");
+        let client = self.connection.client();
+        if Admission::ask(self.session(), &client, true).await.is_ok_and(|admission| admission.is_auto()) {
+            return write_line(&format!(
+                "Member {id:x} added as learner. Start the host at {urls} with an empty data directory and the same \
+                 settings as the other hosts."
+            ));
+        }
+
         let added = pb::MemberAddResponse { header: None, member, members };
         let environment = environment(name, &urls, &added);
         write_line(&format!(
@@ -254,8 +262,7 @@ impl<'a> Replacement<'a> {
         write_line(&format!(
             "etcd --name {name} --initial-advertise-peer-urls {urls} --listen-peer-urls {urls} \
              --initial-cluster {cluster} --initial-cluster-state existing\n\
-             (and the old member's flags for clients, certificates and data)\n\
-             A host that runs with --initial-cluster-state=auto keeps its flags.\n"
+             (and the old member's flags for clients, certificates and data)\n"
         ))
     }
 

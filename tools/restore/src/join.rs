@@ -289,9 +289,9 @@ impl<'a> Cluster<'a> {
             Some(data) if data.facts.last.term > Term::ZERO => {
                 check_not_corrupt(&data.facts).map(|()| (data, source))
             }
-            Some(_) => {
-                Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
-            }
+            Some(_) => Err(refused(
+                "a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/static.md#add-a-member)",
+            )),
             None => Err(refused("the cluster's snapshot is corrupted")),
         }
     }

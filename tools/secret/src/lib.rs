@@ -100,7 +100,7 @@ fn create(output: &str) -> Outcome {
     write_line(&format!(
         "Wrote a secret with the fingerprint {} to {shown}. It grants root's access, so keep it private.\n\
          For a new cluster, copy it to every member's host, and start each member with --quorate-secret-file {shown}\n\
-         To rotate the secret of a running cluster, follow docs/secret.md instead.",
+         To rotate the secret of a running cluster, follow docs/secret.md#rotate-the-secret instead.",
         secrets.signer().fingerprint
     ))
 }

@@ -188,3 +188,21 @@ fn a_static_member_at_a_new_address_says_that_its_registered_url_is_stale() {
     node.await_log("registered peer URLs are stale", 1);
     node.await_log(&format!(" --peer-urls={}`", url(moved)), 1);
 }
+
+#[test]
+fn the_first_simple_token_causes_one_warning() {
+    const WARNING: &str = "simple token is not cryptographically signed";
+    let root = r#"{"name": "root", "password": "word"}"#;
+    let node = Node::start("simple-tokens", free_ports(), " --bcrypt-cost 4");
+    node.await_log(READY, 1);
+    node.post("auth/user/add", root);
+    node.post("auth/user/grant", r#"{"user": "root", "role": "root"}"#);
+    node.post("auth/enable", "{}");
+    assert!(!node.log().contains(WARNING));
+
+    for _ in 0..2 {
+        node.post("auth/authenticate", root);
+    }
+    node.await_log(WARNING, 1);
+    assert_eq!(node.log().matches(WARNING).count(), 1);
+}

@@ -105,7 +105,9 @@ fn a_replaced_member_sets_its_data_aside_and_becomes_a_spare() {
     await_voter(&successor);
     c.member = c.call.start();
     c.await_log("set this member's data aside", 1);
-    c.await_log("waiting to found or join", 1);
+    c.await_log("this host is a spare", 1);
+    let is_warning = |line: &str| line.contains(r#""level":"warn""#) && line.contains("as a spare");
+    assert!(!c.log().lines().any(is_warning));
     await_metric([&a, &b], "quorate_auto_newcomers_waiting");
     drop(successor);
     await_voter(&c);
@@ -190,7 +192,7 @@ fn a_founding_is_a_warning_and_can_be_forbidden() {
     node.member = node.call.start();
     node.await_log(SERVING, 1);
     let is_warning =
-        |line: &str| line.contains(r#""level":"warn""#) && line.contains("founding a new, empty");
+        |line: &str| line.contains(r#""level":"warn""#) && line.contains("bootstrapping a new, empty");
     assert!(node.log().lines().any(is_warning));
     kill(&mut node);
     node.call.command.arg("--quorate-founding=false");

@@ -1,7 +1,7 @@
 //! An operator's commands on a cluster under `--initial-cluster-state=auto`.
 
 use super::site::Site;
-use std::fs;
+use std::{fs, process::Stdio};
 
 /// The wait is so long that no test sees its end.
 const AUTO: &str = "--initial-cluster-state auto --quorate-replace-after 1h";
@@ -40,6 +40,23 @@ fn member_replace_completes_for_a_host_that_waits() {
     site.start(3, NEVER);
     site.until("member replace m3 --peer-urls unix://localhost:23 @1 @2", 0, "");
     await_third(&site);
+}
+
+#[test]
+fn member_replace_prints_no_settings() {
+    let (mut site, _) = lose_third(NEVER);
+    let log = site.dir().join("replace.log");
+    let line = "member replace m3 --peer-urls unix://localhost:23 --endpoints unix://localhost:11";
+    let output = fs::File::create(&log).expect("a file");
+    let mut replacing =
+        crate::command("quorate", site.dir(), line).spawn(output, Stdio::null()).expect("it starts");
+    let read = || fs::read_to_string(&log).expect("a file");
+    let said = kit::wait::until(|| Some(read()).filter(|it| it.contains("Waiting for it")).ok_or_else(read));
+    let said = said.expect("it adds the learner");
+    assert!(said.contains("same settings as the other hosts") && !said.contains("ETCD_"), "{said}");
+
+    site.start(3, NEVER);
+    assert!(replacing.wait().expect("it exits").success());
 }
 
 #[test]

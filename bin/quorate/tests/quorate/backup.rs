@@ -68,10 +68,30 @@ fn a_chain_that_lasted_only_a_moment_does_not_fail_the_verification() {
         fs::remove_file(short.join(hash)).expect("a file");
     }
     fs::rename(short, dir.join("store").join(&chain)).expect("a folder");
-    let verify =
-        || Some(quorate(dir, "backup verify --from store").run()).filter(|done| done.code == Some(0));
-    let said = wait::until(|| verify().ok_or("not verified")).expect("it is verified").stdout;
-    assert!(said.contains("no hash to compare") && said.contains(": verified;"), "{said}");
+    for line in ["backup verify --from store", "backup verify --from store --all"] {
+        let said = expect(quorate(dir, line), 0, ": verified;");
+        assert!(!said.contains("not verified"), "{said}");
+    }
+}
+
+#[test]
+fn an_agent_waits_calmly_for_its_member_and_the_verification_for_the_first_hash() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let log = fs::File::create(dir.join("agent.log")).expect("a file");
+    let mut run = quorate(dir, "backup run --data-dir data --to store").env("ETCDCTL_COMMAND_TIMEOUT", "5s");
+    let _agent = run.spawn(Stdio::null(), log).expect("it starts");
+    let read = || fs::read_to_string(dir.join("agent.log")).expect("a file");
+    let said = wait::until(|| {
+        Some(read()).filter(|it| it.contains("waiting for the local member")).ok_or_else(read)
+    });
+    let said = said.expect("it waits");
+    assert!(!said.contains("has failed"), "{said}");
+
+    let _member = start(dir, "data");
+    let has_chain = || names(&dir.join("store")).iter().any(|name| name.starts_with("v1-"));
+    wait::until(|| has_chain().then_some(()).ok_or("no chain")).expect("a chain");
+    expect(quorate(dir, "backup verify --from store"), 0, ": verified;");
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn a_damaged_log_waits_for_a_majority_and_keeps_its_files() {
     site.until(
         "member list -w table --consistency s @1",
         0,
-        "log damaged, waiting for a majority without it",
+        "WAL corrupted, waiting for a majority without it",
     );
     assert!(file(&site, 3, "member/damaged.json").exists() && !file(&site, 3, "member/wal/damaged").exists());
     site.start(2, "");
@@ -136,7 +136,7 @@ fn a_sole_member_names_the_place_and_the_remedy() {
     let line = last_words(&site, 1, "");
     assert!(line.contains("0000.wal' at position") && line.contains("quorate restore"), "{line}");
     fs::remove_dir_all(file(&site, 1, "member/wal")).unwrap();
-    assert!(last_words(&site, 1, "").contains("there is no log"));
+    assert!(last_words(&site, 1, "").contains("there is no WAL"));
     assert!(!file(&site, 1, "member/damaged.json").exists() && file(&site, 1, DATABASE).exists());
 }
 
@@ -180,7 +180,7 @@ fn an_emptied_or_restored_first_member_stops_and_goes_on_as_its_last_words_say()
     site.kill(&[1]);
     fs::remove_dir_all(site.dir().join("m1")).unwrap();
     for start in ["first", "second"] {
-        assert!(last_words(&site, 1, "").contains("founded a cluster of its own"), "{start} start");
+        assert!(last_words(&site, 1, "").contains("bootstrapped a cluster of its own"), "{start} start");
     }
     fs::remove_dir_all(site.dir().join("m1")).unwrap();
     join(&mut site, 1, &members);

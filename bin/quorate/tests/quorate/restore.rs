@@ -132,7 +132,7 @@ fn the_database_that_an_unfinished_repair_has_moved_is_offered() {
 
     // A finished repair has removed its marker, and its copy is out of date.
     let line = "--data-dir m1 --name m1 --from file";
-    assert!(!restore(&site, &format!("{line} --dry-run"), 0, "chosen").contains("damaged"));
+    assert!(!restore(&site, &format!("{line} --dry-run"), 0, "chosen").contains("corrupted"));
 
     fs::write(member.join("damaged.json"), "{}").unwrap();
     let advice = "--from m1/member/snap/damaged/db";
@@ -525,7 +525,7 @@ fn a_database_without_a_log_stays_out_of_a_restored_cluster() {
     restore(&site, "--data-dir m1 --yes", 0, "becomes the only member");
     site.start(1, auto);
     site.start(2, auto);
-    site.member(2).wait_for_log("has a database without a log").unwrap();
+    site.member(2).wait_for_log("has a database without a WAL").unwrap();
     assert!(!site.dir().join("m2/aside").exists());
 
     // Damage blocks nothing, but a salvage may still want the file.
@@ -585,7 +585,7 @@ fn a_directory_on_which_the_member_does_not_start_can_be_restored() {
     fs::File::options().write(true).open(segment).unwrap().set_len(1 << 20).unwrap();
     assert!(site.fail_to_start(1, "").contains("but once had 64000000"));
 
-    restore(&site, "--data-dir m1 --yes", 0, "partly damaged, chosen");
+    restore(&site, "--data-dir m1 --yes", 0, "partly corrupted, chosen");
     site.start(1, "");
     site.until("get key @1", 0, "precious");
 }

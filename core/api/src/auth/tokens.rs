@@ -132,6 +132,8 @@ pub struct Tokens {
     users: BTreeMap<String, User>,
     /// The user with whom the next search for expired tokens begins.
     next_user: String,
+    /// True once the first simple token has caused its warning. Go etcd warns at each start, even if nobody logs in.
+    has_warned: bool,
     /// In tokens.
     share: Share<String>,
     /// The cache of verified JWTs; `None` with any other kind of token.
@@ -150,6 +152,7 @@ impl Tokens {
             logins: FxHashMap::default(),
             users: BTreeMap::new(),
             next_user: String::new(),
+            has_warned: false,
             share: Share::new(budget.shares().tokens / TOKEN_BYTES),
             signed,
         }
@@ -176,6 +179,14 @@ impl Tokens {
     }
 
     fn add(&mut self, user: String, token: Arc<str>, until: Time) {
+        if !mem::replace(&mut self.has_warned, true) {
+            log::warn!(
+                action = "for signed tokens, select JWTs with --auth-token; clients with certificates use no token",
+                see = "docs/users.md#tokens";
+                "simple token is not cryptographically signed"
+            );
+        }
+
         let user = self.users.entry(user).or_insert_with_key(|name| User {
             logged_in: Arc::new(LoggedIn { name: name.as_str().into() }),
             expiries: BinaryHeap::new(),

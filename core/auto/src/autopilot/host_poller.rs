@@ -160,7 +160,12 @@ impl HostPoller {
         }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
-            Err(error) => log::warn!(error:%; "failed to find out where the other hosts are"),
+            Err(error) => log::warn!(
+                error:%,
+                action = "repair the source of addresses; the member retries by itself",
+                see = "docs/auto.md#sources-of-addresses";
+                "failed to find out where the other hosts are"
+            ),
         }
     }
 
@@ -371,7 +376,7 @@ impl HostPoller {
         if is_short && !hosts.is_empty() && cx.now >= self.next_split_error_at {
             self.next_split_error_at = cx.now + SPLIT_REMINDER_MS;
             log::error!(
-                "peer-urls":serde = hosts, see = "docs/restore.md",
+                "peer-urls":serde = hosts, see = "docs/restore.md#restore-a-cluster",
                 action = "restore a backup on one host only; keep one cluster, stop the hosts of the others, and move their data away";
                 "listed hosts run separate clusters instead of joining this one; each takes writes of its own"
             );

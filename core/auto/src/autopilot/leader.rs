@@ -429,7 +429,11 @@ impl Inspection {
         };
 
         let duration = GoDuration::from(Duration::from_millis(ms));
-        log::warn!("member-id":% = notation::hex(id), name, reason, duration:%, see = "docs/auto.md"; "replacing a failing member");
+        log::warn!(
+            "member-id":% = notation::hex(id), name, reason, duration:%,
+            see = "docs/auto.md#replace-a-lost-host";
+            "replacing a failing member"
+        );
     }
 }
 

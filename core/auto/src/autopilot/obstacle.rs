@@ -23,12 +23,14 @@ pub(super) enum Obstacle {
     InvalidUrls,
     #[error("its leader is looking for this host in its list of hosts")]
     ReadingList,
-    #[error("its leader cannot read its list of hosts; the leader's log says why")]
+    #[error(
+        "its leader cannot read its list of hosts; the leader's log says why (docs/auto.md#sources-of-addresses)"
+    )]
     ListUnreadable,
     #[error(
         "this host does not answer at any address in its leader's list of hosts; add it to the list of every member \
          (--initial-cluster changes only with a restart), or make the members verify peer certificates, with \
-         --quorate-secret-file or --peer-trusted-ca-file (docs/auto.md)"
+         --quorate-secret-file or --peer-trusted-ca-file (docs/auto.md#which-hosts-may-join)"
     )]
     Unlisted,
     #[error("{0} other hosts are waiting already")]
@@ -39,7 +41,7 @@ pub(super) enum Obstacle {
     Admitting,
     #[error("too few of its voters are up to date and staying")]
     NoQuorum,
-    #[error("the CORRUPT alarm is active; see docs/split-brain.md")]
+    #[error("the CORRUPT alarm is active; see docs/split-brain.md#the-members-data-differs")]
     Corrupt,
     #[error("{0} is joining first")]
     OtherJoining(String),

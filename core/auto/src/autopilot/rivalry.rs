@@ -327,7 +327,8 @@ impl Rivalry {
             };
             log::error!(
                 "cluster-id":% = hex(cluster_id), "rival-cluster-ids":serde = rivals,
-                "rival-peer-urls":serde = self.urls().flatten().collect::<Vec<_>>(), action, see = "docs/split-brain.md";
+                "rival-peer-urls":serde = self.urls().flatten().collect::<Vec<_>>(), action,
+                see = "docs/split-brain.md#old-members-return-after-a-restore";
                 "two clusters continue the same data after a recovery; each may have acknowledged writes that the other lacks"
             );
         }

@@ -79,7 +79,12 @@ impl StopGuard {
         } else if cx.now >= self.led_at + LEADERLESS_TIMEOUTS * cx.election_ms() {
             self.release("the cluster has no leader");
         } else if cx.now >= self.deadline {
-            log::warn!(reason = self.refusal, see = "docs/errors.md"; "stopping although that is not safe, because --quorate-stop-wait has passed");
+            log::warn!(
+                reason = self.refusal,
+                action = "start the members that are down, and this one again as soon as you can",
+                see = "docs/members.md#stop-a-member-safely";
+                "stopping although that is not safe, because --quorate-stop-wait has passed"
+            );
             self.is_released = true;
         } else if self.round.is_none() && cx.now >= self.next_round_at {
             let query = cx.query();
@@ -103,7 +108,12 @@ impl StopGuard {
             _ if self.is_released => {}
             Verdict::Yes(reason) => self.release(&reason),
             Verdict::No(reason) | Verdict::UnknownMember(reason) if reason != self.refusal => {
-                log::warn!(reason, see = "docs/errors.md"; "this member is not safe to stop yet");
+                log::warn!(
+                    reason,
+                    action = "start the members that are down, or wait until they have caught up",
+                    see = "docs/members.md#stop-a-member-safely";
+                    "this member is not safe to stop yet"
+                );
                 self.refusal = reason;
             }
             _ => {}

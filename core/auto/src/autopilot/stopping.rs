@@ -183,7 +183,8 @@ enum StopRefusal {
     #[error("{0} is still starting")]
     Starting(String),
     #[error(
-        "{name} was allowed to leave and is not replaced yet; if it stays, run `quorate member stoppable --cancel {id:x}`"
+        "{name} was allowed to leave and is not replaced yet; stop it and start its replacement, or if it stays, \
+         run `quorate member stoppable --cancel {id:x}`"
     )]
     OtherLeaving { name: String, id: MemberId },
     #[error("{0} was allowed to stop and is not back yet")]

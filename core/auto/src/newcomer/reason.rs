@@ -17,7 +17,7 @@ pub(super) enum Wait {
     )]
     Go(Urls),
     #[error(
-        "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
+        "this host has seen a cluster, but none of its members answers; {}; to bootstrap an empty cluster \
          instead, delete {} on every host and restart them{}",
         lost_data_advice(.data_dir),
         .ticket.display(),
@@ -25,7 +25,7 @@ pub(super) enum Wait {
     )]
     ClusterGone { data_dir: PathBuf, ticket: PathBuf, may_found: bool },
     #[error(
-        "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; for a new cluster, \
+        "no listed host runs a cluster, and --quorate-founding=false forbids bootstrapping an empty one; for a new cluster, \
          run `quorate cluster bootstrap`; otherwise {}",
         lost_data_advice(.data_dir)
     )]
@@ -46,7 +46,7 @@ pub(super) enum Wait {
     #[error("{name} does not answer at its advertised URL {}", .urls.join(","))]
     WrongAdvertisement { name: String, urls: Urls },
     #[error(
-        "this host agreed to found a cluster with {}, which are no longer listed and may be running it; if they are \
+        "this host agreed to bootstrap a cluster with {}, which are no longer listed and may be running it; if they are \
          gone for good, delete {} in the data directory and restart",
  Marker::Newcomer.name(),
         .0.join(" and ")
@@ -67,8 +67,8 @@ pub(super) enum Wait {
     #[error("the cluster has version {version}, which release {release} cannot join")]
     ClusterNewer { version: Version, release: Version },
     #[error(
-        "this host has a database without a log, which cluster {0:x} may lack; stop this host, and run `quorate restore --join`, \
-         which compares the keys (docs/restore.md)"
+        "this host has a database without a WAL, which cluster {0:x} may lack; stop this host, and run \
+         `quorate restore --join`, which compares the keys (docs/restore.md#restore-a-cluster)"
     )]
     OldDatabase(u64),
     #[error("cluster {0:x} is electing a leader")]
@@ -76,8 +76,8 @@ pub(super) enum Wait {
     /// `endpoints` are the client URLs of the voters that answer.
     #[error(
         "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
-         host founds nothing; bring the missing members back, or if they are gone for good, begin with `quorate restore \
-         {} --dry-run` (docs/restore.md)",
+         host bootstraps nothing; bring the missing members back, or if they are gone for good, begin with \
+         `quorate restore{} --dry-run` on a surviving host (docs/restore.md#restore-a-cluster)",
         quorum(*.voters),
         survivors_flag(.endpoints)
     )]
@@ -94,7 +94,7 @@ impl Wait {
             Wait::Lookup(_) => "cannot find out where the other hosts are",
             Wait::ClusterGone { .. } => "this host has seen a cluster, but none of its members answers",
             Wait::FoundingForbidden { .. } => {
-                "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one"
+                "no listed host runs a cluster, and --quorate-founding=false forbids bootstrapping an empty one"
             }
             other => return other.to_string(),
         };
@@ -113,7 +113,7 @@ pub(super) enum Absence {
     OtherToken,
     #[error("expects {theirs} members, not {own}")]
     OtherSize { theirs: usize, own: usize },
-    #[error("has founded a cluster that has no leader yet")]
+    #[error("has bootstrapped a cluster that has no leader yet")]
     Founded,
     #[error("runs a cluster that has another --initial-cluster-token")]
     OtherCluster,
@@ -151,7 +151,7 @@ pub(super) enum Delay {
 fn lost_data_advice(data_dir: &Path) -> String {
     format!(
         "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
-         if all data is lost, stop this host and restore a backup on it (docs/restore.md)",
+         if all data is lost, stop this host and restore a backup on it (docs/restore.md#restore-a-cluster)",
         data_dir.display()
     )
 }
@@ -165,7 +165,20 @@ fn list_absent(hosts: &[(Urls, Absence)]) -> String {
 
 fn survivors_flag(endpoints: &[String]) -> String {
     match endpoints.is_empty() {
-        true => "--data-dir=SURVIVOR_DIR".to_owned(),
-        false => format!("--data-dir=DIR --endpoints={}", endpoints.join(",")),
+        true => String::new(),
+        false => format!(" --endpoints={}", endpoints.join(",")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_restore_after_a_lost_quorum_has_no_placeholder() {
+        let advice =
+            |endpoints| Wait::NoQuorum { cluster_id: 1, answering: 1, voters: 3, endpoints }.to_string();
+        assert!(advice(vec![]).contains("`quorate restore --dry-run`"));
+        assert!(advice(vec!["a".into()]).contains("`quorate restore --endpoints=a --dry-run`"));
     }
 }

@@ -309,7 +309,11 @@ fn check_copy(store: &Store, copy: &Store) -> Result<()> {
     };
 
     if outline(store)? != outline(copy)? {
-        return Err(Error::Invalid("the copy differs from the database, which stays as it is".into()));
+        return Err(Error::Invalid(
+            "the copy differs from the database, which stays as it is; check the disk, and \
+            report a bug"
+                .into(),
+        ));
     }
     Ok(())
 }

@@ -45,16 +45,20 @@ impl DataDir {
         disk.create_dir_all(target.member_dir())?;
         disk::ancestors::sync(disk, target.member_dir(), 3)?;
 
-        let move_to = |from: &Path, to: &Path, mover: &dyn Fn(&Path, &Path) -> io::Result<()>| match mover(
-            from, to,
-        ) {
-            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-                mover(from, &nearby(from, number))?;
-                log::warn!(path:% = nearby(from, number).display(); "set old files aside on their own file system");
-                Ok(())
-            }
-            moved => moved,
-        };
+        let move_to =
+            |from: &Path, to: &Path, mover: &dyn Fn(&Path, &Path) -> io::Result<()>| match mover(from, to) {
+                Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+                    mover(from, &nearby(from, number))?;
+                    log::warn!(
+                        path:% = nearby(from, number).display(),
+                        action = "delete them when you no longer need them",
+                        see = "docs/data-directory.md#the-directory-aside";
+                        "set old files aside on their own file system"
+                    );
+                    Ok(())
+                }
+                moved => moved,
+            };
         let stays = |path: &Path, name: &str| {
             let is_in_use = own.wal_dir.starts_with(path) || own.snap_dir == path;
             is_in_use || name.starts_with(NEARBY) || matches!(name, "wal" | "lost+found")

@@ -36,7 +36,11 @@ fn reduce_to_first(disk: &dyn Disk, snap_dir: &Path, reason: &str) -> io::Result
 
         small_file::remove(disk, &path)?;
         let reason = if is_blank { "it has never held a key or a user" } else { reason };
-        log::warn!(path:% = path.display(), reason, see = "docs/data-directory.md"; "deleted an old database");
+        log::warn!(
+            path:% = path.display(), reason,
+            see = "docs/data-directory.md#the-database-before-a-snapshot";
+            "deleted an old database"
+        );
     }
     Ok(first)
 }
@@ -49,7 +53,11 @@ pub fn make_room(disk: &dyn Disk, snap_dir: &Path, needed_bytes: u64) {
     if is_short
         && let Err(error) = reduce_to_first(disk, snap_dir, "a snapshot or a defragmentation needs the room")
     {
-        log::warn!(error:%, see = "docs/errors.md"; "failed to purge an old file; it stays");
+        log::warn!(
+            error:%,
+            action = "correct the owner of the file and of its directory, or move the file away";
+            "failed to purge an old file; it stays"
+        );
     }
 }
 

@@ -24,7 +24,11 @@ pub(super) fn move_files(
         match disk.rename(&from.join(name), &to.join(name)) {
             // A directory of another user cannot be moved.
             Err(error) if error.kind() == ErrorKind::PermissionDenied && !is_data => {
-                log::warn!(error:%; "failed to set a file aside; it stays");
+                log::warn!(
+                    error:%,
+                    action = "correct the owner of the file and of its directory, or move the file away";
+                    "failed to set a file aside; it stays"
+                );
             }
             moved => moved?,
         }

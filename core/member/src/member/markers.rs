@@ -197,7 +197,7 @@ impl Member {
         if let Ok(stored) = meta::number(self.state.read_tx(), meta::CONSISTENT_INDEX) {
             assert!(
                 stored >= index,
-                "the database ends at entry {stored}, so the log up to {index} must stay"
+                "the database ends at entry {stored}, so the WAL up to {index} must stay"
             );
         }
 

@@ -188,7 +188,9 @@ impl Member {
         if !delivered {
             log::warn!(
                 "remote-peer-id":% = notation::hex(peer), failures = pauses.count(peer), "pause-ms" = pause_ms,
-                see = "docs/errors.md"; "pausing snapshots to a member after a failed transfer"
+                action = "find the cause in the previous log line",
+                see = "docs/members.md#if-snapshots-repeat";
+                "pausing snapshots to a member after a failed transfer"
             );
         } else if was_offer {
             pauses.forget(peer);

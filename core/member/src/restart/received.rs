@@ -160,7 +160,7 @@ pub(super) fn take(dir: &DataDir, committer: Committer, index: Index, old: Old) 
     if matches!(continuity, Some(Continuity::Unknown | Continuity::Differs)) {
         let path = dir.set_aside(data_dir::Old::Database)?;
         log::warn!(
-            path:% = path.display(), see = "docs/data-directory.md",
+            path:% = path.display(), see = "docs/data-directory.md#the-database-before-a-snapshot",
             action = "if the cluster may have been bootstrapped again or rolled back, copy that file; otherwise you can delete it";
             "kept the old database, because nothing shows that the leader's snapshot continues it"
         );

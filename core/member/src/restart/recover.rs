@@ -59,7 +59,7 @@ pub enum Error {
     Unfinished,
     #[error("the member was removed from its cluster, or never finished joining it")]
     NotMember,
-    #[error("the log is older than the restore that has written the database")]
+    #[error("the WAL is older than the restore that has written the database")]
     OtherLog,
     #[error(transparent)]
     Database(restored::Error),

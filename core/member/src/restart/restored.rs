@@ -16,8 +16,8 @@ use units::{Index, MemberId};
 use wal::{Wal, snap};
 
 /// The advice at the end of the error message about a corrupted database.
-pub const SALVAGE_HINT: &str =
-    "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see docs/restore.md";
+pub const SALVAGE_HINT: &str = "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see \
+     docs/restore.md#the-only-copy-is-torn-or-damaged";
 
 /// Why a database cannot become that of a new cluster.
 #[derive(Debug, thiserror::Error)]

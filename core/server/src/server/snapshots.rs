@@ -81,7 +81,8 @@ impl Server {
             }
             Some(Continuity::Unknown) if !checked.has_room_for_old => {
                 log::error!(
-                    action = "free disk space. Or, to discard this member's data, resync the member", see = "docs/errors.md";
+                    action = "free disk space. Or, to discard this member's data, resync the member",
+                    see = "docs/data-directory.md#the-database-before-a-snapshot";
                     "refused a snapshot, because nothing shows that it continues this member's data, and the disk has no \
                      room to keep both"
                 );
@@ -130,7 +131,10 @@ impl Server {
         }
 
         if !self.rights.takes_snapshots {
-            log::error!(see = "docs/split-brain.md"; "refused a snapshot, because this member's data differs from a majority's");
+            log::error!(
+                see = "docs/split-brain.md#the-members-data-differs";
+                "refused a snapshot, because this member's data differs from a majority's"
+            );
             return Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }
         None

@@ -49,7 +49,12 @@ impl Server {
         }
 
         match refusal {
-            Some(reason) => log::error!(reason:%, see = "docs/errors.md"; "this member refuses clients"),
+            Some(reason) => log::error!(
+                reason:%,
+                action = "leave it running, and run `quorate doctor`",
+                see = "docs/split-brain.md#if-a-member-refuses-clients";
+                "this member refuses clients"
+            ),
             None => log::info!("this member no longer refuses clients"),
         }
         self.with_api(|api, cx| api.set_refusal(refusal, cx));

@@ -279,7 +279,7 @@ impl SelfCheck {
                 peers, revision = poll.revision, "compact-revision" = poll.compact_revision, hash = own_hash,
                 action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep \
                           either copy of the data",
-                see = "docs/split-brain.md"; "this member's keys differ from a peer's"
+                see = "docs/split-brain.md#the-members-data-differs"; "this member's keys differ from a peer's"
             );
         }
     }

@@ -198,7 +198,9 @@ impl CloneCheck {
         if after == Verdict::Clone && before != Verdict::Clone {
             log::error!(
                 "local-member-id":% = hex(member_id), "registered-peer-urls":serde = self.urls,
-                "advertise-peer-urls":serde = process.peer_urls, see = "docs/errors.md";
+                "advertise-peer-urls":serde = process.peer_urls,
+                action = "find out which host runs on a copy of the other's disk, and stop it",
+                see = "docs/errors.md#a-host-runs-on-a-copied-disk";
                 "another process answers for this member at its registered peer URLs"
             );
         }
@@ -291,7 +293,7 @@ fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: Membe
     log::warn!(
         "registered-peer-urls":serde = registered, "advertise-peer-urls":serde = process.peer_urls,
         action:% = format_args!("if it has moved, run `etcdctl member update {member_id:x} --peer-urls={urls}`"),
-        see = "docs/errors.md";
+        see = "docs/recovery.md#addresses-have-changed";
         "this member's registered peer URLs are stale: it does not answer there"
     );
 }

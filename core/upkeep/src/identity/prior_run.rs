@@ -93,7 +93,8 @@ impl PriorRunCheck {
         if now >= *due_at {
             *due_at = now + REPORT_INTERVAL_MS;
             log::warn!(
-                peer = members::names([sender], member), see = "docs/errors.md";
+                peer = members::names([sender], member),
+                action = "if this lasts, start that peer, and check that this member reaches its peer URLs";
                 "waiting for the member list of a peer; this member ignores its messages until then"
             );
         }

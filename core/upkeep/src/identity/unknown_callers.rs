@@ -195,7 +195,7 @@ impl UnknownCallers {
         if !ids.is_empty() && cx.now >= self.next_report_at {
             self.next_report_at = cx.now + REPORT_INTERVAL_MS;
             log::error!(
-                "remote-peer-ids" = ids.join(","), see = "docs/split-brain.md",
+                "remote-peer-ids" = ids.join(","), see = "docs/split-brain.md#the-members-logs-have-diverged",
                 action = "compare the keys of both clusters; stop the cluster that you do not need, and move its data aside";
                 "members that this cluster has never had keep calling with its cluster ID; two clusters may be serving"
             );
@@ -230,7 +230,10 @@ impl UnknownCallers {
             self.probe.add(Probe { is_listed: true, ..probe }, token);
         } else if is_proven {
             log::error!(
-                "remote-peer-id":% = hex(probe.caller), "remote-peer-urls":serde = caller.urls, see = "docs/recovery.md";
+                "remote-peer-id":% = hex(probe.caller), "remote-peer-urls":serde = caller.urls,
+                action = "check --data-dir, and that its volume is mounted; if the data is lost, resync this \
+                          member",
+                see = "docs/recovery.md#one-members-data-is-lost";
                 "a running cluster counts on this member, which has none of its data"
             );
             self.is_stray = true;

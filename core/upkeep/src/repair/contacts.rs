@@ -209,9 +209,9 @@ impl Contacts {
             let condition = match &contact.reply {
                 Reply::None => "does not answer",
                 Reply::Answer(answer) if answer.step == Some(Step::FetchesDatabase) => {
-                    "has a damaged database"
+                    "has a corrupted database"
                 }
-                Reply::Answer(answer) if answer.step.is_some() => "has a damaged log",
+                Reply::Answer(answer) if answer.step.is_some() => "has a corrupted WAL",
                 Reply::Answer(_) | Reply::Go(_) => "answers",
             };
             format!("{} {condition}", contact.name())
@@ -219,7 +219,7 @@ impl Contacts {
 
         format!(
             "the other members show no intact majority with a leader ({}). An election ends this wait; otherwise start \
-             them or repair the network. Only if a majority is damaged or lost for good, use `quorate restore`",
+             them or repair the network. Only if a majority is corrupted or lost for good, use `quorate restore`",
             self.0.iter().map(describe).collect::<Vec<_>>().join(", ")
         )
     }

@@ -36,10 +36,10 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Step::FetchesDatabase => "database damaged, fetching a copy",
-            Step::AwaitsMajority => "log damaged, waiting for a majority without it",
-            Step::RefillsLog => "log damaged, catching up without a vote",
-            Step::AwaitsNewTerm => "log damaged, waiting for `etcdctl move-leader`",
+            Step::FetchesDatabase => "database corrupted, fetching a copy",
+            Step::AwaitsMajority => "WAL corrupted, waiting for a majority without it",
+            Step::RefillsLog => "WAL corrupted, catching up without a vote",
+            Step::AwaitsNewTerm => "WAL corrupted, waiting for `etcdctl move-leader`",
         })
     }
 }

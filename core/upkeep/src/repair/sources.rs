@@ -163,7 +163,8 @@ impl Sources {
             } else if self.contradicted.insert(*id) {
                 self.confirmed.remove(id);
                 log::error!(
-                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = poll.revision, see = "docs/split-brain.md";
+                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = poll.revision,
+                    see = "docs/split-brain.md#the-members-data-differs";
                     "the other members contradict the data of this peer; not copying it"
                 );
             }

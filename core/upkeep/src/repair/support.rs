@@ -110,8 +110,9 @@ impl Support {
             && node.successors(member::raft::Reluctance::Avoids).contains(&successor)
         {
             log::error!(
-                name, "transferee-member-id":% = notation::hex(successor), see = "docs/recovery.md";
-                "a damaged member has found that the others contradict this member's data; handing over the leadership"
+                name, "transferee-member-id":% = notation::hex(successor),
+                see = "docs/split-brain.md#the-members-data-differs";
+                "a corrupted member has found that the others contradict this member's data; handing over the leadership"
             );
             cx.member.transfer_leader(successor);
         }

@@ -101,7 +101,7 @@ impl Wal {
 
 fn refuse_existing(disk: &dyn Disk, dir: &Path) -> Result<()> {
     if Wal::exists(disk, dir)? {
-        return Err(disk::error::failed("create a log in", dir, io::ErrorKind::AlreadyExists.into()).into());
+        return Err(disk::error::failed("create a WAL in", dir, io::ErrorKind::AlreadyExists.into()).into());
     }
     Ok(())
 }

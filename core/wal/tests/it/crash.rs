@@ -253,7 +253,7 @@ fn nothing_is_acknowledged_after_a_failure() {
         // The disk works again, but its contents are unknown, so the sync must still fail.
         wal.append_entry(&entry(1, 2, vec![]));
         let again = wal.sync().unwrap_err().to_string();
-        assert!(again.contains("an earlier write of the log failed"), "{again}");
+        assert!(again.contains("an earlier write of the WAL failed"), "{again}");
     }
 }
 

@@ -105,7 +105,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
         "local-member-cluster-id" = cx.identity.cluster_id, "remote-peer-cluster-id":% = hex(cluster_id),
         "likely-cause" = CAUSES,
         action:% = format!("{steps} (and any --wal-dir) aside, start it with --initial-cluster-state {state}"),
-        see = "docs/errors.md"; "{message}"
+        see = "docs/errors.md#members-belong-to-different-clusters"; "{message}"
     );
 }
 
@@ -121,7 +121,10 @@ pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
             cx.identity.throttle,
             sender,
             warn!(
-                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/restore.md";
+                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls,
+                action = "if that member has only moved, correct its token; if it runs on a copy of the data, make \
+                          it a separate cluster",
+                see = "docs/restore.md#run-a-copy-of-a-cluster";
                 "refused a copy of a member: it has another address and another --initial-cluster-token"
             )
         );

@@ -103,7 +103,11 @@ impl Remotes {
             match remote.connect().await {
                 Ok(stream) => return Some(stream),
                 Err(DialError { text, is_local: true }) => {
-                    log::warn!(address, error = text; "failed to open a connection on this host; the endpoint stays active");
+                    log::warn!(
+                        address, error = text,
+                        action = "raise LimitNOFILE, or find the client that leaks connections";
+                        "failed to open a connection on this host; the endpoint stays active"
+                    );
                 }
                 Err(DialError { text, is_local: false }) => {
                     remote.inactive.store(true, Ordering::Relaxed);

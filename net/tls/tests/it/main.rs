@@ -23,10 +23,10 @@ const STRICTER: [(&str, &str); 8] = [
     ("rsa1024", "RSA key of 1024 bits is not supported"),
     ("root with p224", "curve P-224 is not supported"),
     ("too many comparisons", "comparisons with name constraints"),
-    ("PEM: damaged block first", "is damaged or incomplete"),
-    ("PEM: open block first", "is damaged or incomplete"),
-    ("PEM: unequal labels first", "is damaged or incomplete"),
-    ("PEM: unpadded block first", "is damaged or incomplete"),
+    ("PEM: damaged block first", "is corrupted or incomplete"),
+    ("PEM: open block first", "is corrupted or incomplete"),
+    ("PEM: unequal labels first", "is corrupted or incomplete"),
+    ("PEM: unpadded block first", "is corrupted or incomplete"),
 ];
 
 /// The cases that only Go refuses. They are in `docs/differences.md`.
@@ -135,8 +135,8 @@ fn every_list_of_a_pem_file_applies_and_none_is_skipped() {
     for (file, expected) in [
         (format!("a comment\n{others}"), "ok"),
         (format!("{others}{leaf}"), " revoked"),
-        (format!("{others}{}", &leaf[..60]), "damaged or incomplete"),
-        (format!("{others}{}", &leaf[60..]), "damaged or incomplete"),
+        (format!("{others}{}", &leaf[..60]), "corrupted or incomplete"),
+        (format!("{others}{}", &leaf[60..]), "corrupted or incomplete"),
         (leaf.replace("X509 CRL", "CERTIFICATE"), "has no block \"X509 CRL\""),
     ] {
         fs::write(directory.join("crl"), file).unwrap();

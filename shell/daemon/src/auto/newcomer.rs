@@ -10,7 +10,7 @@ use crate::{
     tokens::tokens,
     waiting_pages::WaitingPages,
 };
-use auto::{Action, Beginning, Newcomer};
+use auto::{Action, Beginning, Newcomer, WaitKind};
 use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
 use start::{Next, Question, Start};
@@ -110,7 +110,7 @@ fn run(
         peer::Config { mode: Mode::Newcomer, ..transport_config },
         std::mem::take(listeners),
         Box::new(move |events| send(Input::Peer(events))),
-        Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
+        Arc::new(|_, _| Err("an empty host accepts no snapshot".to_owned())),
     )?;
 
     let clock = Clock::start();
@@ -141,7 +141,7 @@ fn run(
 
         if now >= report_at {
             report_at = now + REMINDER_MS;
-            log::warn!(reason, see = "docs/errors.md"; "waiting to found or join a cluster");
+            log_wait(newcomer.wait_kind(), &reason);
             init.status(&reason);
         }
         if now >= Time(STARTUP_MS) || newcomer.is_settled() {
@@ -180,5 +180,17 @@ fn on_event(event: Event, newcomer: &mut Newcomer, transport: &Transport) {
         Event::Response { token, result } => newcomer.on_response(token, result),
         // The other events concern peers, and a newcomer has none.
         _ => {}
+    }
+}
+
+/// A spare waits on purpose, so only the other waits are warnings.
+fn log_wait(kind: WaitKind, reason: &str) {
+    if kind == WaitKind::Spare {
+        log::info!(reason; "this host is a spare, and joins when the cluster needs another member");
+    } else {
+        log::warn!(
+            reason, see = "docs/auto.md#if-the-bootstrap-does-not-start";
+            "waiting to found or join a cluster"
+        );
     }
 }

@@ -8,7 +8,9 @@ use logging::fault;
 pub fn set_aside(config: &Config, reason: Rejoin) {
     let path = auto::set_aside(&super::data_dir(config), reason).unwrap_or_else(|error| fault::die(&error));
     log::warn!(
-        reason:%, path:% = path.display(), see = "docs/errors.md";
+        reason:%, path:% = path.display(),
+        action = "delete that data when you no longer need it",
+        see = "docs/data-directory.md#the-directory-aside";
         "set this member's data aside; starting over without data"
     );
 }

@@ -27,7 +27,12 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
     let started = Instant::now();
     let read_tx = match opened.committer.defragment() {
         Err(error @ bolt::Error::NotReplaced(_)) => {
-            log::warn!(error:%; "failed to defragment");
+            log::warn!(
+                error:%,
+                action = "the member keeps its old database file. Remove the cause in `error`; on an SMB share, \
+                          stop the member and run `etcdutl defrag`";
+                "failed to defragment"
+            );
             return Ok(());
         }
         outcome => outcome.map_err(Fault::from)?,

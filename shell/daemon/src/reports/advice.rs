@@ -20,7 +20,7 @@ pub fn leader(notice: &LeaderNotice, metrics: &Metrics) {
 
     let reason = no_leader_reason(report);
     metrics.no_leader.with([&reason]).set(1);
-    log::warn!(action, see = "docs/recovery.md"; "no leader: {reason}");
+    log::warn!(action, see = "docs/recovery.md#members-are-down"; "no leader: {reason}");
 }
 
 fn no_leader_reason(report: &NoLeader) -> String {
@@ -52,25 +52,26 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64) {
     const RENEW: &str = "write a renewed certificate over the file, which needs no restart; \
                          with automatic TLS, delete the file and its key and restart";
     const REPLACE: &str = "write a current list, in PEM or DER, over the file";
-    let see = "docs/errors.md";
 
     for (file, warning) in monitor.check(unix_seconds) {
         let file = file.display();
         match warning {
             Warning::Expiring { within_days, common_name, not_after } => log::warn!(
-                file:%, "common-name" = common_name, "not-after" = not_after, action = RENEW, see;
+                file:%, "common-name" = common_name, "not-after" = not_after, action = RENEW,
+                see = "docs/tls.md#renewal";
                 "certificate expires within {within_days} {}", if within_days == 1 { "day" } else { "days" }
             ),
             Warning::Expired { common_name, not_after } => log::error!(
-                file:%, "common-name" = common_name, "not-after" = not_after, action = RENEW, see;
+                file:%, "common-name" = common_name, "not-after" = not_after, action = RENEW,
+                see = "docs/tls.md#renewal";
                 "certificate has expired"
             ),
             Warning::ListOutOfDate { next_update } => log::warn!(
-                file:%, "next-update" = next_update, action = REPLACE, see;
+                file:%, "next-update" = next_update, action = REPLACE, see = "docs/tls.md#file-formats";
                 "certificate revocation list is out of date; it still applies"
             ),
             Warning::ListUnusable { error } => log::error!(
-                file:%, error, action = REPLACE, see;
+                file:%, error, action = REPLACE, see = "docs/tls.md#file-formats";
                 "certificate revocation list cannot be used; every certificate is refused"
             ),
         }
@@ -82,7 +83,7 @@ pub fn removed(config: &Config) {
         "to join again: move {} (and any --wal-dir) aside, run `etcdctl member add`, start with the settings that it prints",
         config.member.data_dir.display()
     );
-    log::warn!(action, see = "docs/errors.md"; "this member was removed; restarting it does not help");
+    log::warn!(action, see = "docs/static.md#add-a-member"; "this member was removed; restarting it does not help");
 }
 
 #[cfg(test)]

@@ -299,7 +299,12 @@ pub fn defragmented(outcome: &Result<ReadTx, member::Abandoned>, took: Duration,
             defragment_finished(read_tx, took);
             log::info!("finished defragment");
         }
-        Err(error) => log::warn!(error:%; "failed to defragment"),
+        Err(error) => log::warn!(
+            error:%,
+            action = "the member keeps its old database file. Remove the cause in `error`; on an SMB share, stop \
+                      the member and run `etcdutl defrag`";
+            "failed to defragment"
+        ),
     }
 
     log::info!(service = "", status = "SERVING"; "grpc service status changed");

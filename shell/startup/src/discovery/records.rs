@@ -54,7 +54,8 @@ pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Re
         }
 
         log::warn!(
-            targets:serde = unresolved, action = "give each target an address, or remove its SRV record", see = "docs/errors.md";
+            targets:serde = unresolved, action = "give each target an address, or remove its SRV record",
+            see = "docs/auto.md#sources-of-addresses";
             "waiting to bootstrap, because a target of the SRV records does not resolve"
         );
         thread::sleep(RETRY_INTERVAL);

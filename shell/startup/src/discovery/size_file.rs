@@ -27,7 +27,12 @@ impl SizeFile {
                 return Some(size);
             }
             Err(error) if !had_failed => {
-                log::warn!(path:% = self.path.display(), error:%, size = self.size; "cannot read the cluster size; keeping the last one");
+                log::warn!(
+                    path:% = self.path.display(), error:%, size = self.size,
+                    action = "write one number, 1 or higher, into the file, or the next start will fail; no \
+                              restart is needed";
+                    "cannot read the cluster size; keeping the last one"
+                );
             }
             _ => {}
         }

@@ -55,7 +55,8 @@ pub(super) fn listing(config: &Config, dialer: &Dialer) -> Result<Listing, Error
         Ok(known) => known.iter().find(|member| member.name == name).expect("all entries are matched").id,
         Err(_) if let Some(own) = member_at(&cluster, &config.advertise.peer_urls) => {
             log::warn!(
-                "initial-cluster" = initial_cluster(&cluster, Some((own.id, name))), see = "docs/errors.md";
+                "initial-cluster" = initial_cluster(&cluster, Some((own.id, name))),
+                action = "set the flag to the value in `initial-cluster`";
                 "--initial-cluster does not match the running cluster; using that cluster's member list"
             );
             own.id
@@ -89,7 +90,7 @@ fn advise_to_add(config: &Config, cluster: &Cluster) {
     log::warn!(
         members = initial_cluster(cluster, None),
         run = format!("etcdctl --endpoints={} member add {name} --peer-urls={}", endpoints.join(","), urls.join(",")),
-        see = "docs/errors.md";
+        see = "docs/static.md#add-a-member";
         "the running cluster has no member at --initial-advertise-peer-urls; correct that flag, or add the member first"
     );
 }

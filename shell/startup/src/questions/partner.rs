@@ -15,7 +15,10 @@ pub(super) fn is_gone(partner: &Member, config: &Config, dialer: &Dialer) -> boo
     let timing = &config.timing;
     is_absent(&partner.peer_urls, dialer, timing.request_timeout(), timing.election_timeout()).unwrap_or_else(|error| {
         log::warn!(
-            member = super::name_or_id(partner), error:%, see = "docs/errors.md";
+            member = super::name_or_id(partner), error:%,
+            action = "repair DNS; if that member is lost for good, delete member/force-new-cluster-used, and start \
+                      with the flag again",
+            see = "docs/restore.md#--force-new-cluster";
             "--force-new-cluster: cannot tell whether the only other voter is running, so it stays a member"
         );
         false

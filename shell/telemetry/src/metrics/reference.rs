@@ -108,7 +108,7 @@ const LINKS: &[(&str, &str, &str)] = &[
     ("quorate_unfinished_moves", "moves of prefixes", "../grow.md#if-a-move-is-interrupted"),
     ("quorate_aside_bytes", "`aside`", "../data-directory.md#the-directory-aside"),
     ("quorate_client_memory_budget_bytes", "memory budget for clients", "../tuning.md#memory"),
-    ("quorate_client_memory_used_bytes", "purpose", "../../core/call/README.md#what-the-budget-counts"),
+    ("quorate_client_memory_used_bytes", "purpose", "../tuning.md#what-the-budget-counts"),
     (
         "quorate_certificate_days_left",
         "a client's certificate",

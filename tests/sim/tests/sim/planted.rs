@@ -38,7 +38,7 @@ fn searches(bug: Bug) -> Vec<Search> {
         Bug::UncutStream => search(100, &["keeps a stream"]),
         Bug::HoleTakenForEnd => search(300, &["notices nothing"]),
         Bug::DamagedMemberVotes | Bug::MarkClearedEarly => search(300, &["though it once had"]),
-        Bug::MarkAfterFailedRead => search(20, &["log damaged, waiting for a majority"]),
+        Bug::MarkAfterFailedRead => search(20, &["WAL corrupted, waiting for a majority"]),
         Bug::UnverifiedSource => search(20, &["a source that the others contradict"]),
         Bug::RepairByVote => Search { mode: Mode::Mistakes, ..search(200, &["discards the last copy"]) },
         Bug::UncheckedSnapshot => Search { mode: Mode::Moments, ..search(100, &["discards the last copy"]) },

@@ -1,6 +1,10 @@
 //! `backup verify`: a restore into a file without a name, compared with every hash of its branch.
 
-use std::path::Path;
+use std::{
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
 
 use cobra::{
     complain,
@@ -24,6 +28,13 @@ use crate::{
 
 const UNCONFIRMED: &str = "No majority of the members has confirmed these hashes: too few members answered the backup \
     agent, or the agent did not ask them. To compare the members, run `quorate doctor --compare`.";
+
+/// How long a verification waits for a new chain's first hash, for which the member reads its whole database.
+const HASH_WAIT_MAX: Duration = Duration::from_secs(300);
+/// The pause between two listings of the backup location during that wait.
+const HASH_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// An agent counts as writing if its last object is at most this old. Even an idle one writes every 10 s.
+const WRITING_AGE_MAX: SignedDuration = SignedDuration::from_secs(30);
 
 struct Verifier<'a> {
     archive: &'a Archive,
@@ -69,9 +80,7 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
     let work_dir = options.work_dir.check()?;
     let selector = options.selector;
 
-    let mut names = archive.chains()?;
-    names.retain(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
-    let chains = Chain::load_each(&archive, names)?;
+    let chains = load_with_hash(&archive, selector, interrupt)?;
     // The age counts from the listing, so that a long verification does not add to it.
     let listed = Timestamp::now();
 
@@ -97,6 +106,69 @@ pub fn run(options: &Options<'_>, interrupt: &Interrupt) -> Outcome {
         )),
         _ => Ok(()),
     }
+}
+
+/// Loads the chains that `selector` names. While an agent is writing a chain that has no hash yet, waits for that hash.
+fn load_with_hash(archive: &Archive, selector: &str, interrupt: &Interrupt) -> Result<Vec<Chain>, Error> {
+    let deadline = Instant::now() + HASH_WAIT_MAX;
+    let mut has_announced = false;
+    loop {
+        let mut names = archive.chains()?;
+        names.retain(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
+        let chains = Chain::load_each(archive, names)?;
+        if Instant::now() >= deadline || !is_being_written(&chains) || !lacks_hash(archive, &chains, selector)
+        {
+            return Ok(chains);
+        }
+
+        if !std::mem::replace(&mut has_announced, true) {
+            complain!("Waiting for the backup agent to record the first hash of its new chain ...");
+        }
+        thread::sleep(HASH_POLL_INTERVAL);
+        interrupt.check()?;
+    }
+}
+
+fn is_being_written(chains: &[Chain]) -> bool {
+    let is_recent = |time| Timestamp::now().duration_since(time).abs() <= WRITING_AGE_MAX;
+    chains.iter().any(|chain| {
+        is_recent(chain.name.started) || chain.branches().iter().any(|branch| is_recent(branch.last().until))
+    })
+}
+
+/// True if the chain that would be verified has no hash, or not even its whole base.
+fn lacks_hash(archive: &Archive, chains: &[Chain], selector: &str) -> bool {
+    match choose(archive, chains, Target::Latest, selector) {
+        Ok(branch) => branch.hashes().is_empty() && twin_of(chains, &branch).is_none(),
+        Err(Error::Choice(candidates)) if selector.is_empty() && !candidates.is_empty() => {
+            lacks_hash(archive, chains, &candidates[0].selector())
+        }
+        Err(_) => chains.iter().all(Chain::is_unfinished),
+    }
+}
+
+/// Returns the selector of a branch that ends with the same entry, was written for longer, and has a hash. Writers
+/// that start together beside an idle cluster leave such branches.
+fn twin_of(chains: &[Chain], branch: &LogBranch) -> Option<String> {
+    let is_twin = |other: &LogBranch| {
+        other.flaw.is_none()
+            && other.chain() < branch.chain()
+            && other.chain().cluster_id == branch.chain().cluster_id
+            && other.last().last.agrees(branch.last().last)
+            && other.last().until > branch.last().until
+            && !other.hashes().is_empty()
+    };
+    chains.iter().flat_map(Chain::branches).find(is_twin).map(|twin| twin.chain().to_string())
+}
+
+/// True if another agent began a chain at the same time, and that one was continued instead.
+fn is_unused(chains: &[Chain], branch: &LogBranch) -> bool {
+    chains.iter().flat_map(Chain::branches).any(|other| {
+        other.flaw.is_none()
+            && other.chain().cluster_id == branch.chain().cluster_id
+            && other.chain().started.duration_since(branch.chain().started).abs() <= WRITING_AGE_MAX
+            && other.last().until > branch.last().until
+    })
 }
 
 impl Verifier<'_> {
@@ -161,12 +233,17 @@ impl Verifier<'_> {
         if hashes_compared == 0 {
             // A chain that lasted only seconds has no hash. That is no damage, and no verification either.
             let text = format!("{name}: {restored}; not verified, since it has no hash to compare");
-            return if self.options.verifies_all {
+            return if self.options.verifies_all && is_unused(self.chains, &branch) {
+                Ok(time)
+            } else if self.options.verifies_all {
                 write_line(&text).map(|()| time)
-            } else if let Some(twin) = self.twin_of(&branch) {
-                write_line(&text).and_then(|()| self.verify(&twin))
+            } else if let Some(twin) = twin_of(self.chains, &branch) {
+                self.verify(&twin)
             } else {
-                Err(Failure::new(exit::ERROR, text + "; if the chain is new, try again in a minute"))
+                Err(Failure::new(
+                    exit::ERROR,
+                    text + "; check that a backup agent is running, and read its log",
+                ))
             };
         }
 
@@ -196,20 +273,6 @@ impl Verifier<'_> {
             write_line(UNCONFIRMED)?;
         }
         Ok(time)
-    }
-
-    /// Returns the selector of a branch that ends with the same entry, was written for longer, and has a hash. Writers
-    /// that start together beside an idle cluster leave such branches.
-    fn twin_of(&self, branch: &LogBranch) -> Option<String> {
-        let is_twin = |other: &LogBranch| {
-            other.flaw.is_none()
-                && other.chain() < branch.chain()
-                && other.chain().cluster_id == branch.chain().cluster_id
-                && other.last().last.agrees(branch.last().last)
-                && other.last().until > branch.last().until
-                && !other.hashes().is_empty()
-        };
-        self.chains.iter().flat_map(Chain::branches).find(is_twin).map(|twin| twin.chain().to_string())
     }
 
     fn replay(&self, branch: &LogBranch) -> Result<Replayed, Error> {

@@ -51,15 +51,15 @@ struct ActivityText {
 /// In the order of [`Activity`].
 const ACTIVITIES: [ActivityText; 10] = [
     ActivityText { label: "member", description: "asking the member" },
-    ActivityText { label: "log", description: "reading the member's log" },
+    ActivityText { label: "log", description: "reading the member's WAL" },
     ActivityText { label: "snapshot", description: "saving a snapshot" },
     ActivityText { label: "hash", description: "asking for a hash" },
-    ActivityText { label: "upload", description: "writing to the store" },
-    ActivityText { label: "survey", description: "examining the store" },
+    ActivityText { label: "upload", description: "writing to the backup location" },
+    ActivityText { label: "survey", description: "examining the backup location" },
     ActivityText { label: "retention", description: "deleting an expired chain" },
     ActivityText { label: "verification", description: "verifying a chain" },
     ActivityText { label: "note", description: "adding a note to a chain" },
-    ActivityText { label: "start", description: "opening the member and the store" },
+    ActivityText { label: "start", description: "opening the member and the backup location" },
 ];
 
 /// The reason for a failed upload.
@@ -75,6 +75,8 @@ pub struct Reports(Mutex<Figures>);
 #[derive(Default)]
 struct Figures {
     is_writing: bool,
+    /// True once the member has answered. Until then, it may only be waiting for its bootstrap.
+    has_reached_member: bool,
     /// The moment, and the uptime at which it became known. So it ages even if the clock is set back.
     shipped: Option<(Timestamp, Duration)>,
     verified: Option<Timestamp>,
@@ -150,14 +152,24 @@ impl Reports {
     }
 
     pub fn on_success(&self, activity: Activity) {
+        let is_first_answer =
+            activity == Activity::Member && !std::mem::replace(&mut self.figures().has_reached_member, true);
         self.figures().needs_restart_since[activity as usize] = None;
-        if self.figures().logged[activity as usize].take().is_some() {
+        if self.figures().logged[activity as usize].take().is_some() && !is_first_answer {
             log::info!(target: LOGGER, "{} works again", ACTIVITIES[activity as usize].description);
         }
     }
 
     pub(super) fn on_error(&self, activity: Activity, error: &Error, now: Duration) {
-        self.on_failure(activity, error, now);
+        let is_silent = matches!(error, Error::Follow(follow::Error::Unreachable { .. }));
+        if !is_silent || self.figures().has_reached_member {
+            self.on_failure(activity, error, now);
+        } else if self.count_failure(activity, now) {
+            log::info!(
+                target: LOGGER, reason:% = error;
+                "waiting for the local member, which answers once it runs in a bootstrapped cluster"
+            );
+        }
 
         let mut figures = self.figures();
         let at = activity as usize;
@@ -178,14 +190,22 @@ impl Reports {
     }
 
     pub fn on_failure(&self, activity: Activity, error: &dyn Display, now: Duration) {
+        if self.count_failure(activity, now) {
+            let description = ACTIVITIES[activity as usize].description;
+            log::warn!(target: LOGGER, error:% = error; "{description} has failed; will try again");
+        }
+    }
+
+    /// Returns true if a log line is due.
+    fn count_failure(&self, activity: Activity, now: Duration) -> bool {
         let mut figures = self.figures();
         let at = activity as usize;
         figures.failures[at] += 1;
-        if figures.logged[at].is_none_or(|last| now >= last + REMINDER) {
+        let is_due = figures.logged[at].is_none_or(|last| now >= last + REMINDER);
+        if is_due {
             figures.logged[at] = Some(now);
-            drop(figures);
-            log::warn!(target: LOGGER, error:% = error; "{} has failed; will try again", ACTIVITIES[at].description);
         }
+        is_due
     }
 
     /// Returns the page `/metrics`.

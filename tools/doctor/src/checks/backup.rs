@@ -14,8 +14,19 @@ use terminal::span;
 const AGE_WARNING_SECONDS: i64 = 60;
 const AGE_CRITICAL_SECONDS: i64 = 3600;
 
-/// The command must run beside a member, so it takes the first that shows its data directory.
+/// The package has a unit for the agent. Otherwise the command must run beside a member,
+/// so it takes the first that shows its data directory.
 fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
+    if survey.local_data_dir.is_some() {
+        return vec![
+            Step::offer("Read the backup agent's log on each host:", "journalctl -u quorate-backup"),
+            Step::offer(
+                "If no agent is running, check BACKUP_URL in /etc/default/quorate-backup, and run on each host:",
+                "systemctl enable --now quorate-backup",
+            ),
+        ];
+    }
+
     let voters = || survey.answering().filter(|(member, _)| !member.is_learner);
     let Some((member, answer)) =
         voters().find(|(member, _)| member.flag("data-dir").is_some()).or(voters().next())
@@ -36,7 +47,8 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
     }
 
     let advice = format!(
-        "Read the backup agent's log. If no agent is running, keep this command running on the host of {} (docs/backup.md):",
+        "Read the backup agent's log. If no agent is running, keep this command running on the host of {} \
+         (docs/backup.md#start-a-continuous-backup):",
         member.label()
     );
     vec![shell.run(&words, &[&answer.endpoint]).only(&advice)]
@@ -45,7 +57,14 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
 /// Offers the restore under a condition, so that it is never pasted with the other steps.
 pub fn restore(survey: &Survey, condition: &str) -> Step {
     let source = survey.backup.as_ref().map_or_else(|| "--from SOURCE".to_owned(), source_flags);
-    Step::offer(&format!("{condition} (docs/restore.md):"), &format!("{} {source}", restore_command(survey)))
+    Step::offer(
+        &format!("{condition} (docs/restore.md#restore-a-cluster):"),
+        &format!(
+            "{} \
+        {source}",
+            restore_command(survey)
+        ),
+    )
 }
 
 /// The start of a restore's command line, for the host of a member.
@@ -99,7 +118,7 @@ pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
 
 fn unreadable(error: &str) -> Finding {
     Finding::new("backup-unreadable", Severity::Warning, format!("cannot read the backup: {error}")).fix([
-        Step::note("Check the URL, and this host's credentials for the backup location (docs/backup.md)."),
+        Step::note("Check the URL, and this host's credentials for the backup location (docs/backup.md#credentials)."),
     ])
 }
 
@@ -148,8 +167,7 @@ fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
 }
 
 fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
-    let advice = "If you do not need these writes, find their timeline, and delete it (docs/backup.md, \
-                  \"Backup histories\"):";
+    let advice = "If you do not need these writes, find their timeline, and delete it (docs/backup.md#backup-histories):";
     [
         restore(survey, "To go back to these writes, stop the members and restore"),
         Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),

@@ -23,8 +23,7 @@ pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Mem
     };
 
     let mut steps = vec![Step::note(format!(
-        "{caution} Choose the group of members whose keys are right, and follow only its steps (docs/split-brain.md, \"The \
-         members' data differs\")."
+        "{caution} Choose the group of members whose keys are right, and follow only its steps (docs/split-brain.md#the-members-data-differs)."
     ))];
     for side in sides {
         let others = || sides.iter().filter(|other| other[0].id != side[0].id);

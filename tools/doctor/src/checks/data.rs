@@ -188,7 +188,7 @@ pub fn versions(survey: &Survey, _: &Shell, report: &mut Report) {
     ));
     let names = labels(older.iter().copied()).join(", ");
     let steps = if is_downgrading {
-        vec![Step::note("Finish the downgrade that is under way (docs/migrate.md, \"Downgrade\").")]
+        vec![Step::note("Finish the downgrade that is under way (docs/migrate.md#downgrade).")]
     } else if are_quorate(&older) {
         vec![Step::restart(older.iter().copied(), cap(newest)), warning]
     } else if are_quorate(&newer) {

@@ -19,7 +19,8 @@ const START_SECONDS: f64 = 5.0;
 
 /// The advice about a process of another cluster during a split brain, in which that process may be the one to keep.
 const MAY_BE_RESTORED: &str = "It may belong to the cluster that continues this one's data. Leave it running until you have \
-                               chosen the cluster to keep with `quorate cluster keep` (docs/split-brain.md).";
+                               chosen the cluster to keep with `quorate cluster keep` \
+                               (docs/split-brain.md#old-members-return-after-a-restore).";
 
 /// The errors with which Quorate members fail to dial `member`.
 pub fn dial_faults<'a>(
@@ -81,7 +82,8 @@ pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
             let advice = match has_rival(survey) {
                 true => MAY_BE_RESTORED,
                 false => {
-                    "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate restore --join` on its host (docs/restore.md)."
+                    "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate \
+                     restore --join` on its host (docs/restore.md#restore-a-cluster)."
                 }
             };
             report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
@@ -116,9 +118,10 @@ fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
         true => MAY_BE_RESTORED,
         false => {
             "If you have restored the cluster there, leave that process running, and stop this cluster instead \
-             (docs/split-brain.md). Otherwise it was started empty or on other data, and clients may have written to \
+             (docs/split-brain.md#the-members-logs-have-diverged). Otherwise it was started empty or on other \
+             data, and clients may have written to \
              it. Stop it, and keep its data. Then start this cluster's member on its own data, or replace it \
-             (docs/members.md)."
+             (docs/members.md#replace-a-member)."
         }
     };
     Some(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]))
@@ -174,7 +177,8 @@ pub fn server_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                 "{} refuses the TLS handshake that the other members accept: {error}",
                 member.label()
             );
-            let advice = "Read its log, and repair the certificate, CA file or revocation list that it names (docs/tls.md).";
+            let advice = "Read its log, and repair the certificate, CA file or revocation list that it names \
+                (docs/tls.md#file-formats).";
             let finding = Finding::new("server-certificate", Severity::Warning, message);
             report.add(finding.about([member]).fix([Step::note(advice)]));
         }
@@ -184,7 +188,7 @@ pub fn server_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         let advice = Step::note(format!(
             "Overwrite the files of its --cert-file and --key-file with a certificate for {}. If it uses the same \
              certificate for its peers, do so before any member restarts. If you are replacing the CA, give this \
-             command both CAs (docs/tls.md).",
+             command both CAs (docs/tls.md#replace-a-ca).",
             member.client_urls.join(",")
         ));
         report.add(
@@ -212,12 +216,13 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
 
     let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
     let advice = if survey.members.iter().any(super::secret::is_held_by) {
-        "Give this member the same secret file as the other members, or a peer certificate that is issued from that secret (docs/secret.md)."
+        "Give this member the same secret file as the other members, or a peer certificate that is issued from \
+         that secret (docs/secret.md#start-a-member)."
             .to_owned()
     } else {
         format!(
             "Overwrite the files of its --peer-cert-file and --peer-key-file with a certificate for {} from the CA in the \
-         members' --peer-trusted-ca-file (docs/tls.md).",
+         members' --peer-trusted-ca-file (docs/tls.md#which-certificates-are-accepted).",
             member.peer_urls.join(",")
         )
     };
@@ -231,7 +236,7 @@ pub fn own_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             let message =
                 format!("a certificate, key, CA file or revocation list of {} is unusable", member.label());
             let advice = Step::note(
-                "Before any member restarts, repair the file that its log names (docs/tls.md, \"File formats\").",
+                "Before any member restarts, repair the file that its log names (docs/tls.md#file-formats).",
             );
             report.add(
                 Finding::new("certificate-file", Severity::Warning, message).about([member]).fix([advice]),
@@ -251,7 +256,7 @@ pub fn own_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             );
             let advice = Step::note(format!(
                 "Before any member restarts, give it a certificate for {} with the usages serverAuth and clientAuth, from \
-                 the CA in the members' --peer-trusted-ca-file (docs/tls.md).",
+                 the CA in the members' --peer-trusted-ca-file (docs/tls.md#which-certificates-are-accepted).",
                 member.peer_urls.join(",")
             ));
             report.add(

@@ -135,7 +135,7 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
             _ => continue,
         };
 
-        let advice = "Find out which cluster has your keys, and stop the other (docs/split-brain.md, \"The members' logs have diverged\").";
+        let advice = "Find out which cluster has your keys, and stop the other (docs/split-brain.md#the-members-logs-have-diverged).";
         report
             .add(Finding::new("other-cluster", severity, message).about([member]).fix([Step::note(advice)]));
     }
@@ -147,10 +147,10 @@ pub fn refusing_members(survey: &Survey, _: &Shell, report: &mut Report) {
         let Some(reason) = member.refusal() else { continue };
         let advice = match reason {
             ClientRefusal::Outvoted => {
-                "Leave it running, and choose the data to keep (docs/split-brain.md, \"The members' data differs\")."
+                "Leave it running, and choose the data to keep (docs/split-brain.md#the-members-data-differs)."
             }
             ClientRefusal::Superseded => {
-                "Choose the cluster to keep (docs/split-brain.md, \"Old members return after a restore\")."
+                "Choose the cluster to keep (docs/split-brain.md#old-members-return-after-a-restore)."
             }
         };
 

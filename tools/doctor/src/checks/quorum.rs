@@ -115,9 +115,9 @@ pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
         if !survey.rival_members.is_empty() {
             message += &format!(", on {}", survey.rival_members.join(", "));
         }
-        let compare = shell.run("quorate cluster keep", &survey.endpoints()).only(
-            "To choose the cluster to keep (docs/split-brain.md, \"Old members return after a restore\"):",
-        );
+        let compare = shell
+            .run("quorate cluster keep", &survey.endpoints())
+            .only("To choose the cluster to keep (docs/split-brain.md#old-members-return-after-a-restore):");
         report.add(
             Finding::new("rival-cluster", Severity::Critical, message)
                 .figure(rivals, "clusters")
@@ -160,14 +160,16 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
 
         let otherwise = if member.is_replaceable {
             Step::note(
-                "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
+                "If its data is lost, start an empty host: the cluster replaces the member by itself \
+                 (docs/auto.md#replace-a-lost-host).",
             )
         } else if member.peer_urls.is_empty() {
-            Step::note("If its data is lost, resync or replace it instead (docs/recovery.md).")
+            Step::note("If its data is lost, resync or replace it instead (docs/static.md#resync-a-member).")
         } else {
             let replace = replacement(shell, member, &survey.endpoints());
             Step::offer(
-                "If its data is lost, do not just start it; resync it (docs/recovery.md), or replace it:",
+                "If its data is lost, do not just start it; resync it (docs/static.md#resync-a-member), \
+                 or replace it:",
                 &replace,
             )
         };
@@ -204,7 +206,7 @@ pub fn size(survey: &Survey, _: &Shell, report: &mut Report) {
     );
     let advice = match learners.first() {
         Some(learner) => format!("This lasts until the learner {} is promoted.", learner.label()),
-        None => "Add a member as a learner, and promote it (docs/members.md, \"Add a member\").".to_owned(),
+        None => "Add a member as a learner, and promote it (docs/members.md#add-a-member).".to_owned(),
     };
     report.add(
         Finding::new("even-voters", Severity::Warning, message)
@@ -250,7 +252,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
         let name = member.label();
         let finding = match (&member.answer, repair_step(survey, member)) {
             (_, Some(step)) => {
-                let advice = "Leave it running, keep the others up, and check its disk (docs/recovery.md, \"A disk is damaged\").";
+                let advice = "Leave it running, keep the others up, and check its disk (docs/recovery.md#a-disk-is-damaged).";
                 Finding::new(
                     "member-repairing",
                     Severity::Warning,

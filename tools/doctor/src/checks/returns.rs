@@ -49,7 +49,7 @@ pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
         let message = format!("{} {activity}; it lacks {} entries{trend}", member.label(), grouped(entries));
         let advice = "Leave it running, and keep the others up. It may have to install a snapshot first. If \
                       the number of missing entries does not fall after that, check its disk and network \
-                      (docs/members.md, \"A member returns\").";
+                      (docs/members.md#a-member-returns).";
         let finding = Finding::new("member-returning", Severity::Warning, message).about([member]);
         report.add(finding.figure(entries as f64, "entries").fix([Step::note(advice)]));
     }
@@ -77,7 +77,8 @@ pub fn repeated_snapshots(survey: &Survey, _: &Shell, report: &mut Report) {
             let message =
                 format!("{sender} has begun {count} snapshots for {name}, which is still not up to date");
             let advice = format!(
-                "The log of {sender} gives the reason for each. Check that {name} has room and memory for a second database, and that {sender} has room for its WAL (docs/members.md, \"A member returns\")."
+                "The log of {sender} gives the reason for each. Check that {name} has room and memory for a second \
+                 database, and that {sender} has room for its WAL (docs/members.md#if-snapshots-repeat)."
             );
             let finding = Finding::new("snapshots-repeat", Severity::Warning, message).about([member]);
             report.add(finding.figure(count, "snapshots").fix([Step::note(advice)]));

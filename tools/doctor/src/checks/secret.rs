@@ -59,8 +59,9 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
     let each = each.join("; ");
     let members = holders.iter().map(|it| it.member);
     if holders.iter().any(|one| holders.iter().any(|other| !other.trusted.contains(one.signer))) {
-        let advice =
-            Step::note("Put all of these secrets into every member's file, a line each (docs/secret.md).");
+        let advice = Step::note(
+            "Put all of these secrets into every member's file, a line each (docs/secret.md#rotate-the-secret).",
+        );
         let finding =
             Finding::new("secret-mismatch", Severity::Critical, format!("members refuse each other: {each}"));
         report.add(finding.about(members).fix([advice]));
@@ -68,9 +69,12 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 
     let (state, advice) = if holders.iter().any(|it| it.trusted != first.trusted) {
-        (each, "Finish adding the new secret, or removing the old one, on every member (docs/secret.md).")
+        (
+            each,
+            "Finish adding the new secret, or removing the old one, on every member (docs/secret.md#rotate-the-secret).",
+        )
     } else if holders.iter().any(|it| it.signer != first.signer) {
-        (each, "Move the new secret to the first line on every member (docs/secret.md).")
+        (each, "Move the new secret to the first line on every member (docs/secret.md#rotate-the-secret).")
     } else if first.trusted.len() > 1 {
         let who = if unseen.is_empty() { "every member" } else { "every member that reports a secret" };
         (
@@ -78,7 +82,7 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
             "If the members sign with the old secret, issue the clients' files again, and then swap the two \
              lines of the secret file on every member. If they sign with the new secret, remove the old \
              secret's line once no client needs it. Clients that log in with only a password need the new \
-             ca.crt too. Clients that are not connected now are not counted (docs/secret.md).",
+             ca.crt too. Clients that are not connected now are not counted (docs/secret.md#rotate-the-secret).",
         )
     } else {
         if unseen.is_empty() {

@@ -33,7 +33,7 @@ pub fn expiry(subject: &str, left: TimeLeft) -> Option<Finding> {
 
 fn renewal(files: &str) -> Step {
     Step::note(format!(
-        "Overwrite {files} with a renewed certificate. New connections use it without a restart (docs/tls.md, docs/secret.md)."
+        "Overwrite {files} with a renewed certificate. New connections use it without a restart (docs/tls.md#renewal)."
     ))
 }
 
@@ -56,7 +56,8 @@ fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
     let client =
         if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
     let advice = Step::note(if super::secret::is_held_by(member) {
-        "Run `quorate secret issue` for that client again, and restart the client (docs/secret.md)."
+        "Run `quorate secret issue` for that client again, and restart the client \
+         (docs/secret.md#renew-or-revoke-an-applications-certificate)."
     } else {
         "Give that client a renewed certificate, and restart the client."
     });
@@ -213,8 +214,10 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
         let finding = if open.is_empty() {
             continue;
         } else if is_peer {
-            let advice = "Move the members to a secret, without --peer-auto-tls (docs/secret.md). Or give the peer ports https:// \
-                          URLs, --peer-cert-file, --peer-key-file and --peer-trusted-ca-file (docs/tls.md).";
+            let advice = "Move the members to a secret, without --peer-auto-tls \
+                (docs/secret.md#convert-a-running-cluster). Or give the peer ports https:// \
+                          URLs, --peer-cert-file, --peer-key-file and --peer-trusted-ca-file \
+                          (docs/tls.md#start-a-member-with-certificates).";
             Finding::new(
                 "open-peer-port",
                 Severity::Warning,
@@ -226,7 +229,8 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             continue;
         } else {
             let advice = Step::note(
-                "Require client certificates (docs/secret.md, docs/tls.md), or give each client a user (docs/users.md).",
+                "Require client certificates (docs/secret.md#convert-a-running-cluster), or give each client a user \
+                 (docs/users.md#enable-authentication).",
             );
             let commands = ["etcdctl user add root", "etcdctl auth enable"]
                 .map(|words| shell.run(words, &survey.endpoints()).only("Once every client logs in:"));

@@ -204,13 +204,19 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         // There is room again, and only the alarm is left.
         Vec::new()
     } else if member.is_learner && used < file / 2 {
-        vec![Step::note(
-            "A learner refuses a defragmentation. Stop it, run `etcdutl defrag --data-dir DIR` on its host, and start it.",
-        )]
+        vec![defragment_offline(survey, member)]
     } else {
         make_room(survey, shell, &answer.last, quota)
     };
     report.add(finding.about([member]).fix(steps).fix(disarm).fix([usage]));
+}
+
+fn defragment_offline(survey: &Survey, learner: &Member) -> Step {
+    let directory = learner.flag("data-dir").or(survey.local_data_dir.as_deref());
+    Step::note(format!(
+        "A learner refuses a defragmentation. Stop it, run `etcdutl defrag --data-dir {}` on its host, and start it.",
+        directory.map_or_else(|| "DIR".to_owned(), terminal::argument)
+    ))
 }
 
 /// The least number of versions that a compaction would discard, if each revision wrote one key.

@@ -87,7 +87,7 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
         let hand_over = successor
             .map(|(it, _)| shell.run(&format!("etcdctl move-leader {}", hex(it.id)), &[&answer.endpoint]));
         let advice = Step::note(
-            "Move its data to a faster disk, or take other load off this one (docs/tuning.md). Then:",
+            "Move its data to a faster disk, or take other load off this one (docs/tuning.md#choose-a-disk). Then:",
         );
         let finding =
             Finding::new("slow-sync", Severity::Warning, message).about([member]).figure(percent, "percent");

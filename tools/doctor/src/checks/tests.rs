@@ -237,6 +237,14 @@ fn hashes_of_other_revisions_are_not_compared() {
 }
 
 #[test]
+fn a_learner_is_defragmented_in_its_real_directory() {
+    let mut survey = Survey { local_data_dir: Some("/var/lib/etcd".into()), ..cluster(2) };
+    survey.members[1].is_learner = true;
+    set_status(&mut survey, &[2], |status| status.db_size = 999_000);
+    has(&expect(&survey, &[("quota-near", Critical)]), "etcdutl defrag --data-dir /var/lib/etcd`");
+}
+
+#[test]
 fn the_remedy_for_a_full_database_depends_on_its_content() {
     let mut survey = cluster(1);
     set_status(&mut survey, &[1], |status| {

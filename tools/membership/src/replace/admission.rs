@@ -64,6 +64,11 @@ impl<'a> Admission<'a> {
         self.settings.as_ref()?.flag(name)
     }
 
+    /// True if the member runs with `--initial-cluster-state=auto`.
+    pub fn is_auto(&self) -> bool {
+        self.flag("initial-cluster-state") == Some("auto")
+    }
+
     /// Refuses a URL that cannot work, and warns of a scheme that no other member has.
     pub fn check_urls(&self, urls: &[String], members: &[pb::Member]) -> Result<(), String> {
         for url in urls {

@@ -60,7 +60,7 @@ fn state(source: &Source, sources: &[Source]) -> &'static str {
         (None, Some(_)) => "damaged",
         (Some(data), _) if choice::is_suspect(data, sources) => "may differ from the majority",
         (Some(data), _) if shares_suspicion(data) => "agrees with doubtful data",
-        (Some(_), Some(_)) => "partly damaged",
+        (Some(_), Some(_)) => "partly corrupted",
         _ if source.kind == Kind::Running => "running",
         (Some(data), _) if data.is_just_restored() => "restored already",
         (Some(data), _) if !data.is_blank() => "intact",
@@ -109,7 +109,7 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
 pub fn outcome(chosen: &Data, name: &str, other: &Data, loss: Loss, is_guess: bool) -> Option<String> {
     match loss {
         Loss::Unproven { missing, is_related: true } if !is_guess && !other.is_from_etcdutl => Some(format!(
-            "According to its log, {} is an earlier state. It has {} that the restored data has changed or does not have.",
+            "According to its WAL, {} is an earlier state. It has {} that the restored data has changed or does not have.",
             argument(name),
             counted(missing, "key")
         )),
@@ -131,7 +131,8 @@ pub fn choice_error(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) 
             );
         }
         ChoiceError::Suspect => {
-            "a source's data differs from the majority of its cluster, or the source has the CORRUPT alarm"
+            "a source's data differs from the majority of its cluster, or the source has the CORRUPT alarm. A \
+             snapshot from the same member has the same keys"
         }
         ChoiceError::Guess => {
             "cannot tell whether one source contains all writes of the others, because their history has \

@@ -254,8 +254,10 @@ impl Source {
 
         // A source on which its member does not start is no survivor, even if all that is left can be read.
         let flaw = source.data.as_ref().and_then(|data| data.remains.as_ref()?.flaw.as_ref());
-        let mark =
-            layout.marker(Marker::Damaged).exists().then(|| "its member has marked it as damaged".to_owned());
+        let mark = layout
+            .marker(Marker::Damaged)
+            .exists()
+            .then(|| "its member has marked it as corrupted".to_owned());
         if let Some(cause) = flaw.map(ToString::to_string).or(mark) {
             let text = format!("{}. The part that can be read is used.", line(cause));
             source.damage.get_or_insert(Damage { text, end: None });

@@ -83,7 +83,8 @@ impl Node {
         }
 
         log::error!(
-            "leader-member-id":% = notation::hex(leader), term, index = committed, see = "docs/split-brain.md";
+            "leader-member-id":% = notation::hex(leader), term, index = committed,
+            see = "docs/split-brain.md#the-members-logs-have-diverged";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
         );
         self.doubts.conflict = Some(Conflict { leader, index: committed, term, age: 0, age_at_heartbeat: 0 });

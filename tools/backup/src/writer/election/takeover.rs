@@ -61,7 +61,7 @@ impl Takeover {
         let Some(branch) = chain.best_branch().filter(|branch| {
             !branch.is_unsound && chain.branches().iter().all(|branch| branch.flaw.is_none())
         }) else {
-            cx.reports.on_gap(listed_branch.tip(), "the chain is damaged");
+            cx.reports.on_gap(listed_branch.tip(), "the chain is corrupted");
             return Ok(Advice::StartChain);
         };
 
@@ -99,7 +99,7 @@ impl Takeover {
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
                 Err(error) => return Err(error.into()),
             },
-            _ => "the member's log does not follow on from the chain's last entry".to_owned(),
+            _ => "the member's WAL does not follow on from the chain's last entry".to_owned(),
         };
 
         cx.reports.on_gap(tip, &reason);

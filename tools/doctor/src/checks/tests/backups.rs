@@ -36,6 +36,14 @@ fn a_restore_must_give_this_cluster() {
 }
 
 #[test]
+fn a_host_with_the_package_is_told_to_start_its_unit() {
+    let survey = Survey { local_data_dir: Some("/var/lib/etcd".into()), ..backed_up(&[], None) };
+    let text = expect(&survey, &[("backup-missing", Critical)]);
+    has(&text, "systemctl enable --now quorate-backup");
+    assert!(!text.contains("quorate backup run"), "{text}");
+}
+
+#[test]
 fn the_backup_holds_writes_that_the_cluster_lacks() {
     expect(&backed_up(&[state(7, 101, 0)], None), &[("backup-ahead", Critical)]);
     expect(&backed_up(&[state(7, 100, 0), state(7, 500, 900)], None), &[("backup-ahead", Critical)]);

@@ -95,7 +95,7 @@ impl Witness<'_> {
             let seen = self.look().await;
             let is_expected = seen.as_ref().is_ok_and(|(metric, row)| match shown {
                 Some((step, note)) => metric.contains(&format!("step=\"{step}\"")) && row.contains(note),
-                None => metric.is_empty() && !row.contains("damaged"),
+                None => metric.is_empty() && !row.contains("corrupted"),
             });
             if is_expected {
                 return Ok(());

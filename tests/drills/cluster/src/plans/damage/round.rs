@@ -169,7 +169,7 @@ impl Round<'_> {
         testbed.network().cut(self.victim, leader)?;
         testbed.network().cut(leader, self.victim)?;
         testbed.member(self.victim).start()?;
-        let shown = ("awaits_majority", "log damaged, waiting for a majority without it");
+        let shown = ("awaits_majority", "WAL corrupted, waiting for a majority without it");
         self.witness(peer, id).expect(testbed, Some(shown)).await?;
         Ok(testbed.network().heal()?)
     }
@@ -220,7 +220,7 @@ impl Round<'_> {
         let term = status(others[0]).await?.raft_term;
         let mut followed = Ok(());
         if let Some(peer) = others.iter().find(|other| self.ours.contains(other)) {
-            let shown = ("awaits_new_term", "log damaged, waiting for `etcdctl move-leader`");
+            let shown = ("awaits_new_term", "WAL corrupted, waiting for `etcdctl move-leader`");
             followed = self.witness(*peer, id).expect(testbed, Some(shown)).await;
         }
         if followed.is_ok() {
