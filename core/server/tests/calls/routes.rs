@@ -65,7 +65,12 @@ fn each_route_enforces_its_role() {
     for (route, port) in routes_by_port() {
         let expected = match (port, route.method, route.path) {
             (Port::Peer, _, _) | (_, "GET", "/quorate/log") => ANYONE,
-            (_, _, "/quorate/limits" | "/quorate/settings" | "/quorate/top" | "/quorate/usage") => ROOT,
+            (
+                _,
+                _,
+                "/quorate/limits" | "/quorate/moves" | "/quorate/settings" | "/quorate/top"
+                | "/quorate/usage",
+            ) => ROOT,
             (_, "GET", _) => USER,
             _ => ROOT,
         };
@@ -136,8 +141,13 @@ fn a_member_under_repair_serves_only_the_routes_that_need_none_of_its_data() {
 #[test]
 fn only_the_load_and_the_process_forbid_caching() {
     let mut cluster = Cluster::start();
-    let uncached =
-        [messages::top::PATH, messages::limits::PATH, messages::usage::PATH, messages::process::PATH];
+    let uncached = [
+        messages::top::PATH,
+        messages::limits::PATH,
+        messages::moves::PATH,
+        messages::usage::PATH,
+        messages::process::PATH,
+    ];
     for (route, port) in routes_by_port() {
         let response = send(leader(&mut cluster), route, port, route.method, CALLERS[0]);
         let is_uncached =
