@@ -78,6 +78,7 @@ fn a_chain_that_lasted_only_a_moment_does_not_fail_the_verification() {
 fn an_agent_waits_calmly_for_its_member_and_the_verification_for_the_first_hash() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
+    fs::create_dir(dir.join("data")).expect("a directory");
     let log = fs::File::create(dir.join("agent.log")).expect("a file");
     let mut run = quorate(dir, "backup run --data-dir data --to store").env("ETCDCTL_COMMAND_TIMEOUT", "5s");
     let _agent = run.spawn(Stdio::null(), log).expect("it starts");

@@ -145,7 +145,7 @@ fn an_emptied_member_refills_itself_if_its_cluster_is_said_to_exist() {
     let mut site = filled(3);
     site.kill(&[3]);
     fs::remove_dir_all(site.dir().join("m3")).unwrap();
-    assert!(site.fail_to_start(3, "").contains("--initial-cluster-state=existing to refill it"));
+    assert!(site.fail_to_start(3, "").contains("--initial-cluster-state=existing to resync it"));
     site.start(3, "--initial-cluster-state=existing");
     site.until("get key @3", 0, VALUE);
     site.kill(&[1]);

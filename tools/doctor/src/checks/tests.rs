@@ -241,7 +241,8 @@ fn a_learner_is_defragmented_in_its_real_directory() {
     let mut survey = Survey { local_data_dir: Some("/var/lib/etcd".into()), ..cluster(2) };
     survey.members[1].is_learner = true;
     set_status(&mut survey, &[2], |status| status.db_size = 999_000);
-    has(&expect(&survey, &[("quota-near", Critical)]), "etcdutl defrag --data-dir /var/lib/etcd`");
+    let text = expect(&survey, &[("quota-near", Critical), ("learner-waiting", Warning)]);
+    has(&text, "etcdutl defrag --data-dir /var/lib/etcd`");
 }
 
 #[test]
