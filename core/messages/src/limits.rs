@@ -14,7 +14,7 @@ pub const PATH: &str = "/quorate/limits";
 
 /// The reserved prefix of the keys that define storage limits, one rule per key. It has no leading slash, so that
 /// deleting everything under `/` does not delete the rules.
-pub const RULES: &[u8] = b"quorate/limits/";
+pub const RULES: &[u8] = crate::moves::LIMIT_RULES;
 
 /// The fixed overhead, in bytes, that each stored revision of a key counts against its prefix's storage limit, in
 /// addition to the length of its key and value.

@@ -13,6 +13,9 @@ pub const PATH: &str = "/quorate/moves";
 /// is served where a rule refuses other calls.
 pub const RULES: &[u8] = b"quorate/moves/";
 
+/// The reserved prefix of the limits of prefixes, which no move may cover.
+pub(crate) const LIMIT_RULES: &[u8] = b"quorate/limits/";
+
 /// A transaction of `quorate move` that only puts a rule, and whose last compare names this key, is applied even if the
 /// database is full. A move is how such a cluster gets room.
 pub const BEYOND_QUOTA: &[u8] = b"quorate/moves/beyond-quota";
@@ -60,7 +63,7 @@ impl Side {
 /// True if `prefix` has a valid length, and covers none of the keys that hold Quorate's own rules.
 pub fn is_movable(prefix: &[u8]) -> bool {
     let is_reserved = |rules: &[u8]| rules.starts_with(prefix) || prefix.starts_with(rules);
-    prefix.len() <= PREFIX_BYTES_MAX && ![RULES, crate::limits::RULES].into_iter().any(is_reserved)
+    prefix.len() <= PREFIX_BYTES_MAX && ![RULES, LIMIT_RULES].into_iter().any(is_reserved)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -72,7 +72,7 @@ pub(super) fn apply_defaults(
         flags.clear("initial-cluster");
     }
 
-    let listed_host = listed::adopt(flags)?;
+    let listed_host = listed::adopt(flags, rename)?;
     let default_host = || listed_host.clone().map_or_else(&default_host, Ok);
     for (advertise, listen) in ADVERTISED {
         if flags.is_given(advertise) {
@@ -96,7 +96,7 @@ pub(super) fn apply_defaults(
     Ok(())
 }
 
-pub(super) fn rename(flags: &mut Flags, name: String) {
+fn rename(flags: &mut Flags, name: String) {
     // The default data directory keeps its name, so that a renamed host still finds its data.
     if flags.text("data-dir").is_empty() {
         flags.put(table::find("data-dir"), Value::Text(format!("{}.etcd", flags.text("name"))));

@@ -14,7 +14,10 @@ pub(super) const FLAG: &str = "quorate-advertise-listed";
 
 /// Returns the host in the own entry, or `None` without the flag. The entry's name replaces the default name, which under
 /// `auto` and in the package's unit is the host's name.
-pub(super) fn adopt(flags: &mut Flags) -> Result<Option<String>, Invalid> {
+pub(super) fn adopt(
+    flags: &mut Flags,
+    rename: impl FnOnce(&mut Flags, String),
+) -> Result<Option<String>, Invalid> {
     if !flags.bool(FLAG) {
         return Ok(None);
     }
@@ -40,7 +43,7 @@ pub(super) fn adopt(flags: &mut Flags) -> Result<Option<String>, Invalid> {
     };
 
     if !flags.is_given("name") || ["", &platform::host_name()].contains(&flags.text("name")) {
-        crate::auto::rename(flags, name.clone());
+        rename(flags, name.clone());
     }
     Ok(Some(url.host().to_owned()))
 }
