@@ -135,8 +135,8 @@ fn every_list_of_a_pem_file_applies_and_none_is_skipped() {
     for (file, expected) in [
         (format!("a comment\n{others}"), "ok"),
         (format!("{others}{leaf}"), " revoked"),
-        (format!("{others}{}", &leaf[..60]), "corrupted or incomplete"),
-        (format!("{others}{}", &leaf[60..]), "corrupted or incomplete"),
+        (format!("{others}{}", &leaf[..60]), "corrupted or incomplete; repair or remove it"),
+        (format!("{others}{}", &leaf[60..]), "corrupted or incomplete; repair or remove it"),
         (leaf.replace("X509 CRL", "CERTIFICATE"), "has no block \"X509 CRL\""),
     ] {
         fs::write(directory.join("crl"), file).unwrap();
