@@ -25,7 +25,7 @@ groups:
         for: 2h
         labels: {severity: warning}
         annotations:
-          summary: The backup has not been verified for two days.
+          summary: The backup has not been verified in the last two days.
           runbook_url: docs/backup.md#verify-a-backup
       # `increase` misses a count from before the first scrape, so any count of a young process fires too.
       - alert: EtcdBackupFails

@@ -12,8 +12,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 
 pub(super) const FLAG: &str = "quorate-advertise-listed";
 
-/// Returns the host in the own entry, or `None` without the flag. The entry's name replaces the default name, which under
-/// `auto` and in the package's unit is the host's name.
+/// Returns the host in the own entry, or `None` without the flag. The entry's name is the default name.
 pub(super) fn adopt(
     flags: &mut Flags,
     rename: impl FnOnce(&mut Flags, String),
@@ -42,7 +41,7 @@ pub(super) fn adopt(
         }
     };
 
-    if !flags.is_given("name") || ["", &platform::host_name()].contains(&flags.text("name")) {
+    if !flags.is_given("name") || flags.text("name").is_empty() {
         rename(flags, name.clone());
     }
     Ok(Some(url.host().to_owned()))
@@ -71,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_host_is_its_own_entry() {
-        for (name, expected) in [("", "b"), (&*platform::host_name(), "b"), ("chosen", "chosen")] {
+        for (name, expected) in [("", "b"), ("chosen", "chosen")] {
             let config = config(&format!("{AUTO},b=http://localhost:1 --name={name}"));
             assert_eq!(config.member.name, expected);
             assert_eq!(config.advertise.peer_urls[0].as_str(), "http://localhost:1");

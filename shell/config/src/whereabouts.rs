@@ -45,6 +45,7 @@ pub struct Whereabouts {
     pub secret_file: String,
     /// The client port's CA file, and the certificate and the key with which the member connects to that port.
     pub certificate_files: [String; 3],
+    flags: Flags,
 }
 
 /// Reads the [`Whereabouts`] as a member with this command line would.
@@ -52,17 +53,30 @@ pub struct Whereabouts {
 /// # Errors
 /// The command line, the configuration file or a needed variable is invalid.
 pub fn whereabouts(arguments: &[String], variables: &Variables) -> Result<Whereabouts, Invalid> {
-    let mut flags = needed_flags(arguments, variables)?;
-    // Other defaults could be wrong, because the member may have flags that the caller has not seen.
-    if flags.bool(listed::FLAG) {
-        auto::apply_defaults(&mut flags, advertise::detect_routable_host)?;
-    }
+    needed_flags(arguments, variables).map(of_flags)
+}
 
+impl Whereabouts {
+    /// Adds the name and the advertised URLs of `--quorate-advertise-listed`, which needs the network. Other defaults could be
+    /// wrong, because the member may have flags that the caller has not seen.
+    ///
+    /// # Errors
+    /// This machine is not listed once.
+    pub fn identified(&self) -> Result<Whereabouts, Invalid> {
+        let mut flags = self.flags.clone();
+        if self.is_uniform {
+            auto::apply_defaults(&mut flags, advertise::detect_routable_host)?;
+        }
+        Ok(Whereabouts { data_dir: self.data_dir.clone(), ..of_flags(flags) })
+    }
+}
+
+fn of_flags(flags: Flags) -> Whereabouts {
     let text = |name: &str| if flags.is_given(name) { flags.text(name).to_owned() } else { String::new() };
     let urls = |name: &str| if flags.is_given(name) { flags.urls(name).to_vec() } else { Vec::new() };
     let prefix = if text("client-cert-file").is_empty() { "" } else { "client-" };
     let listed = InitialMembers::parse(&text("initial-cluster"));
-    Ok(Whereabouts {
+    Whereabouts {
         name: text("name"),
         data_dir: text("data-dir"),
         wal_dir: text("wal-dir"),
@@ -76,7 +90,8 @@ pub fn whereabouts(arguments: &[String], variables: &Variables) -> Result<Wherea
         secret_file: text("quorate-secret-file"),
         certificate_files: ["trusted-ca-file", &format!("{prefix}cert-file"), &format!("{prefix}key-file")]
             .map(text),
-    })
+        flags,
+    }
 }
 
 fn needed_flags(arguments: &[String], variables: &Variables) -> Result<Flags, Invalid> {

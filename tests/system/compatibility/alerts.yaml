@@ -503,7 +503,7 @@ tests:
         alertname: EtcdBackupUnverified
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup}
-            exp_annotations: {summary: "The backup has not been verified for two days."}
+            exp_annotations: {summary: "The backup has not been verified in the last two days."}
 
   - name: a target vanishes beside a spare and a learner of another job, and its member is removed later
     interval: 1m

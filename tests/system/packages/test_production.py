@@ -17,6 +17,7 @@ def set_up(workstation, members):
     write = write.replace("KEY_ID=…", f"KEY_ID={stores.KEY_ID}").replace("ACCESS_KEY=…", f"ACCESS_KEY={stores.SECRET}")
     printed = workstation.run(write.replace("eu-central-1", f"us-east-1 AWS_ENDPOINT_URL=http://{GATEWAY}:{stores.PORT}"))
     commands = [line for block in blocks for line in block.text.splitlines()]
+    commands = [command for line in commands for command in line.split(" && ")]
     assert all(command in printed.replace("'", "") for command in commands[2:]), printed
 
     _, archive, _ = copy.text.split()

@@ -1,9 +1,11 @@
 """On a member's host, the tools take what no flag gives from /etc/default/etcd."""
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
+from harness import ROOT
 
 pytestmark = [pytest.mark.tools, pytest.mark.commit]
 
@@ -57,9 +59,32 @@ def test_restore(host, members):
     Path("/var/lib/etcd/member/snap/db").touch()
     assert "a member on this host uses /var/lib/etcd\n" in restore()
 
+    shutil.rmtree("/var/lib/etcd")
+    host.run("mount", "-t", "tmpfs", "none", "/etc/systemd")
+    Path("/etc/systemd/system").mkdir()
+    unit = Path(shutil.copy(ROOT / "packaging/systemd/etcd-container.service", "/etc/systemd/system"))
+    assert "etcd-container.service may give the member another directory" in restore()
+    unit.unlink()
+
+    # A backup location that is down does not block the restore of a member's own data.
+    SETTINGS.with_name("quorate-backup").write_text("BACKUP_URL=s3://absent/etcd")
     members.kill(0)
     SETTINGS.write_text(settings)
     printed = restore()
     assert NOTICE in printed and "intact, chosen" in printed
     printed = restore("--copy", "--peer-urls=http://127.0.0.1:1")
     assert NOTICE not in printed and "give the member's --data-dir" in printed
+
+
+@pytest.mark.usefixtures("members")
+def test_incomplete_settings(host):
+    """Neither a host that lacks its listed address nor a backup without credentials keeps a tool from the cluster."""
+    with SETTINGS.open("a") as settings:
+        settings.write("ETCD_INITIAL_CLUSTER_STATE=auto\nETCD_QUORATE_ADVERTISE_LISTED=true\nETCD_INITIAL_CLUSTER=a=https://192.0.2.1:1\n")
+    assert NOTICE in host.run("quorate", "usage").stdout
+    assert "is an address of this machine" in host.run("unshare", "--pid", "--fork", "--mount-proc", "quorate", "restore", check=False).stdout
+
+    SETTINGS.write_text(SETTINGS.read_text().replace("LISTED=true", "LISTED=false"))
+    SETTINGS.with_name("quorate-backup").write_text("BACKUP_URL=s3://absent/etcd")
+    printed = host.run("quorate", "doctor", env={"HOME": host.directory}, check=False).stdout
+    assert "The backup is not checked: no credentials" in printed and "1 of 1 members answered" in printed

@@ -29,20 +29,9 @@ impl Provision {
             }
             Location::Directory(path) => (Some(path.to_owned()), BTreeMap::new()),
             Location::Bucket { scheme, rest } => {
-                store::split_url(scheme, rest).map_err(bad_args)?;
-                (None, store::exported(scheme, may_ask_instance).map_err(bad_args)?)
+                (None, store::Cloud::exported(scheme, rest, may_ask_instance).map_err(bad_args)?)
             }
         };
-
-        let expires = |name: &&String| {
-            name.contains("TOKEN") && !name.contains("SAS") || name.contains("CONTAINER_CREDENTIALS")
-        };
-        if let Some(name) = variables.keys().find(expires) {
-            return Err(bad_args(format!(
-                "{name} is temporary, or belongs to this machine; unset it, and export a lasting key for the backup, or pass \
-                 --instance-credentials"
-            )));
-        }
 
         let (private_key, public_key) = Keys::generate();
         Ok(Provision { private_key, public_key, directory, variables })

@@ -13,10 +13,10 @@ mod transport;
 
 use bytes::Bytes;
 
-pub use cloud::{Cloud, split_url};
+pub use cloud::Cloud;
 pub use directory::Directory;
 pub use refusal::{Cause, Error};
-pub use settings::{KEY_FILE_VARIABLES, exported};
+pub use settings::KEY_FILE_VARIABLES;
 
 /// All methods block.
 pub trait Store: Send + Sync {

@@ -198,7 +198,14 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
 pub fn use_host_settings(flags: &mut Flags) -> Option<String> {
     let member = local::connect(flags, local::Reach::Cluster)?;
     if let Some(agent) = local::Agent::of_host().filter(|_| !flags.changed("backup")) {
-        agent.fill(flags, "backup");
+        // The agent may have its credentials elsewhere, which must not keep the members from being checked.
+        agent.announce();
+        match Source::open(agent.url, flags) {
+            Ok(_) => agent.fill(flags, "backup"),
+            Err(failure) => {
+                cobra::complain!("The backup is not checked: {}.", failure.message.unwrap_or_default())
+            }
+        }
     }
     Some(member.settings.data_dir)
 }

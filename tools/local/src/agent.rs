@@ -37,10 +37,18 @@ impl Agent {
         self.has_flag("recipient") || self.has_flag("identity")
     }
 
-    /// Call this when the command uses the agent's variables.
     pub fn variables(&self) -> &'static BTreeMap<String, String> {
-        self.file.announce();
         &self.file.variables
+    }
+
+    /// Call this when the command uses a setting.
+    pub fn announce(&self) {
+        self.file.announce();
+    }
+
+    /// True once the command has taken a setting from this file, such as the location.
+    pub fn is_in_use(&self) -> bool {
+        self.file.is_announced()
     }
 
     /// Sets the flag of this name to the backup location.

@@ -42,10 +42,9 @@ pub fn connect(flags: &mut Flags, reach: Reach) -> Option<Member> {
 
     let given =
         env::var(session::variable("endpoints")).unwrap_or_else(|_| flags.strings("endpoints").join(","));
-    let is_own = given.split(',').any(|endpoint| is_of_cluster(endpoint.trim(), &member.settings));
-    // The settings need not list the other members. But TLS must not be forced on another cluster's plain endpoint.
-    let is_plain = endpoints(&member.settings, Reach::Member).is_none_or(|own| own.starts_with("http:"));
-    if is_own && !is_plain || given.contains("https://") {
+    let endpoints = || given.split(',').map(str::trim);
+    let is_own = endpoints().any(|endpoint| is_of_cluster(endpoint, &member.settings));
+    if endpoints().any(|endpoint| needs_credentials(endpoint, &member.settings)) {
         fill_credentials(&member, flags);
     }
     is_own.then_some(member)
@@ -102,7 +101,10 @@ fn endpoints(settings: &Whereabouts, reach: Reach) -> Option<String> {
             Vec::from_iter(settings.listed_urls.iter().map(|url| at(url.host()))).join(",")
         }
         // An own certificate need not list a loopback address.
-        Some(advertised) if is_wildcard(own) && !settings.certificate_files[1].is_empty() => {
+        Some(advertised)
+            if (is_wildcard(own) || urls().any(|url| url == advertised))
+                && !settings.certificate_files[1].is_empty() =>
+        {
             advertised.to_string()
         }
         _ if is_wildcard(own) => at("127.0.0.1"),
@@ -110,14 +112,45 @@ fn endpoints(settings: &Whereabouts, reach: Reach) -> Option<String> {
     })
 }
 
-/// True if the endpoint has this member's port, and the host of this member or of a listed one.
-fn is_of_cluster(endpoint: &str, settings: &Whereabouts) -> bool {
+fn host_and_port(endpoint: &str) -> Option<(&str, &str)> {
     let address = endpoint.split_once("://").map_or(endpoint, |(_, address)| address);
-    let Some((host, port)) = notation::split_host_port(address.trim_end_matches('/')) else { return false };
+    notation::split_host_port(address.trim_end_matches('/'))
+}
 
-    let own = || settings.listen_client_urls.iter().chain(&settings.client_urls);
-    let has_port = own().any(|url| url.port() == port) || own().next().is_none() && port == DEFAULT_PORT;
-    has_port && (is_loopback(host) || own().chain(&settings.listed_urls).any(|url| url.host() == host))
+fn is_known(host: &str, settings: &Whereabouts) -> bool {
+    let mut urls =
+        settings.listen_client_urls.iter().chain(&settings.client_urls).chain(&settings.listed_urls);
+    is_loopback(host) || urls.any(|url| url.host() == host)
+}
+
+/// Returns, for each client URL that would serve the endpoint, whether it has TLS. Other hosts are taken to be like this one.
+fn listeners(endpoint: &str, settings: &Whereabouts) -> Vec<bool> {
+    let Some((host, port)) = host_and_port(endpoint).filter(|(host, _)| is_known(host, settings)) else {
+        return Vec::new();
+    };
+    if settings.listen_client_urls.is_empty() {
+        return Vec::from_iter((port == DEFAULT_PORT).then_some(!settings.secret_file.is_empty()));
+    }
+    let serves =
+        |url: &&Url| url.port() == port && (is_wildcard(url) || is_loopback(url.host()) == is_loopback(host));
+    settings.listen_client_urls.iter().filter(serves).map(|url| url.scheme().is_tls()).collect()
+}
+
+fn is_of_cluster(endpoint: &str, settings: &Whereabouts) -> bool {
+    !listeners(endpoint, settings).is_empty()
+}
+
+/// Credentials turn TLS on for an endpoint without a scheme, so that one gets them only if it cannot work without.
+fn needs_credentials(endpoint: &str, settings: &Whereabouts) -> bool {
+    match host_and_port(endpoint) {
+        Some((host, _)) if endpoint.starts_with("https://") => {
+            is_known(host, settings) || settings.listed_urls.is_empty()
+        }
+        _ => {
+            !endpoint.contains("://")
+                && listeners(endpoint, settings).into_iter().reduce(|a, b| a && b) == Some(true)
+        }
+    }
 }
 
 #[cfg(test)]
@@ -166,6 +199,19 @@ mod tests {
             [("https://[2001:db8::1]:1", true), ("localhost:1", true), ("127.0.0.1:3", false), ("c:1", false)]
         {
             assert_eq!(is_of_cluster(endpoint, &settings), is_own, "{endpoint}");
+        }
+    }
+
+    #[test]
+    fn only_an_endpoint_with_this_clusters_tls_gets_the_credentials() {
+        let settings = settings(
+            "--quorate-secret-file s --listen-client-urls https://a:1,http://127.0.0.1:1,http://a:2 --initial-cluster b=https://b:9",
+        );
+        for endpoint in ["a:1", "b:1", "https://b:3"] {
+            assert!(needs_credentials(endpoint, &settings), "{endpoint}");
+        }
+        for endpoint in ["127.0.0.1:1", "a:2", "a:3", "http://a:1", "c:1", "https://c:1", ""] {
+            assert!(!needs_credentials(endpoint, &settings), "{endpoint}");
         }
     }
 }

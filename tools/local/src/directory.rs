@@ -22,7 +22,8 @@ pub fn other_directory(data_dir: &str) -> Option<String> {
 
     // kubeadm and the container's unit use the folder above the package's directory.
     let nearby = own.parent().into_iter().flat_map(|parent| entries(parent).chain([parent.to_owned()]));
-    let stored = nearby.filter(|dir| dir.join(DATABASE).is_file() && !own.join(DATABASE).exists());
+    let is_empty = !own.join(DATABASE).exists();
+    let stored = nearby.filter(|dir| is_empty && dir.join(DATABASE).is_file());
     if let Some(dir) = open_directories().chain(stored).find(is_other) {
         return Some(format!("a member on this host uses {}", shown(dir)));
     }
@@ -32,7 +33,11 @@ pub fn other_directory(data_dir: &str) -> Option<String> {
     let mut files = units.flat_map(|path| entries(&path).chain([path])).filter(|path| !path.is_symlink());
     let overrides = |text: String| {
         let mut lines = text.lines().filter(|line| !line.starts_with(['#', ';']));
-        lines.any(|line| OVERRIDES.iter().any(|word| line.contains(word)) && !line.contains(data_dir))
+        // A unit with a command of its own, such as the container's, need not have the package's default.
+        let is_sign = |line: &str| {
+            OVERRIDES.iter().any(|word| line.contains(word)) || is_empty && line.starts_with("ExecStart=")
+        };
+        lines.any(|line| is_sign(line) && !line.contains(data_dir))
     };
     let file = files.find(|path| fs::read_to_string(path).is_ok_and(overrides))?;
     Some(format!("{} may give the member another directory", shown(file)))

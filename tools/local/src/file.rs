@@ -31,6 +31,10 @@ impl File {
         self.variables.get(name).and_then(|text| shlex::split(text)).unwrap_or_default()
     }
 
+    pub fn is_announced(&self) -> bool {
+        self.announcement.is_completed()
+    }
+
     pub fn announce(&self) {
         self.announcement.call_once(|| cobra::complain!("Using the settings in {}.", self.path));
     }

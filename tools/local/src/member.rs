@@ -1,11 +1,14 @@
 //! The settings of this host's member.
 
-use crate::file::MEMBER;
-use cobra::exit::{Failure, bad_args};
-use config::{Whereabouts, whereabouts};
+use crate::file::{MEMBER, MEMBER_FILE};
+use cobra::{
+    complain,
+    exit::{Failure, bad_args},
+};
+use config::{Invalid, Whereabouts, whereabouts};
 use std::{collections::BTreeMap, env, ffi::OsString};
 
-/// The default of the package's units.
+/// The default of the package's units. Their default name is left out, because a member's data knows its name better.
 const DATA_DIR: &str = "/var/lib/etcd/default";
 
 pub struct Member {
@@ -19,13 +22,15 @@ impl Member {
     /// from another. Returns `None` unless it is readable and valid.
     pub fn of_host() -> Option<Member> {
         let file = MEMBER.as_ref()?;
-        let defaults = [("ETCD_NAME", platform::host_name()), ("ETCD_DATA_DIR", DATA_DIR.to_owned())];
-        let mut variables = BTreeMap::from(defaults.map(|(name, value)| (name.to_owned(), value)));
+        let mut variables = BTreeMap::from([("ETCD_DATA_DIR".to_owned(), DATA_DIR.to_owned())]);
         variables.extend(file.variables.clone());
         variables.extend(own_variables().into_iter().filter(|(name, _)| name != "ETCD_DATA_DIR"));
 
-        let settings = whereabouts(&file.words("DAEMON_ARGS"), &Vec::from_iter(variables)).ok()?;
-        Some(Member { settings, is_from_file: true })
+        let settings = whereabouts(&file.words("DAEMON_ARGS"), &Vec::from_iter(variables));
+        let skip = |error: &Invalid| {
+            complain!("Skipping the settings in {MEMBER_FILE}: {}.", terminal::line(error.to_string()))
+        };
+        Some(Member { settings: settings.inspect_err(skip).ok()?, is_from_file: true })
     }
 
     /// Reads only the caller's `ETCD_*` variables, and the configuration file unless its path is empty.
@@ -56,7 +61,7 @@ mod tests {
     #[test]
     fn the_defaults_are_those_of_the_unit() {
         let unit = include_str!("../../../packaging/systemd/etcd.service");
-        assert!(unit.contains(&format!("ETCD_NAME=%H ETCD_DATA_DIR={} ", super::DATA_DIR)));
+        assert!(unit.contains(&format!(" ETCD_DATA_DIR={} ", super::DATA_DIR)));
         assert!(unit.contains(&format!("EnvironmentFile=-{}\n", crate::MEMBER_FILE)));
     }
 }

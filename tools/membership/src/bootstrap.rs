@@ -39,7 +39,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let mut session = Session::open(run)?.for_peer_port();
     if session.config.tls.is_none() {
         return Err(bad_args(
-            "this command needs the cluster's secret; run it as root on one of the hosts, or give --secret-file",
+            "this command needs the cluster's secret; run it as root on a host whose /etc/default/etcd names the secret, or give --secret-file",
         ));
     }
     session.config = client::Config { login: client::Login::Anonymous, ..session.config_for(&first[0]) };
@@ -147,10 +147,11 @@ impl Hosts {
                 }
                 // A host that needs no permission may have begun already.
                 State::Member(_) if method == "POST" => continue,
-                State::Member(_) => {
-                    "has data, and is a member of a cluster; an empty host joins that cluster by itself"
-                        .into()
-                }
+                State::Member(members) => format!(
+                    "has data, and is a member of a cluster of {}. An empty host joins that cluster by itself. If the data is a \
+                     leftover, as after Debian's etcd-server, stop the member, and move its data directory away",
+                    members.len()
+                ),
                 State::Unfit(text) => text,
             };
             obstacles += &format!("\n  {} {obstacle}", name(urls.join(",")));
@@ -164,7 +165,7 @@ impl Hosts {
         }
     }
 
-    /// Returns the members once all have published their client URLs, which needs a quorum.
+    /// Returns the members once all have started, and have published their client URLs.
     async fn await_cluster(
         &self,
         hosts: &[Vec<String>],
@@ -172,6 +173,7 @@ impl Hosts {
     ) -> Result<Vec<Member>, Failure> {
         let deadline = Instant::now() + permission;
         let mut reasons = String::new();
+        let mut has_begun = false;
         while Instant::now() < deadline {
             let mut latest = String::new();
             for urls in hosts {
@@ -182,7 +184,10 @@ impl Hosts {
                         members.sort_by(|a, b| a.name.cmp(&b.name));
                         return Ok(members);
                     }
-                    State::Member(_) => "has begun, and waits for the other members".into(),
+                    State::Member(_) => {
+                        has_begun = true;
+                        "has begun".into()
+                    }
                     State::Empty(host) => format!("waits: {}", line(host.reason)),
                     State::Unfit(text) => text,
                 };
@@ -195,11 +200,12 @@ impl Hosts {
             }
             sleep(POLL_INTERVAL).await;
         }
-        Err(Failure::new(
-            exit::ERROR,
-            format!(
+        let text = match has_begun {
+            true => format!("the bootstrap has begun, and completes by itself once all hosts run:{reasons}"),
+            false => format!(
                 "the hosts have formed no cluster:{reasons}\nRemove the cause, and run this command again."
             ),
-        ))
+        };
+        Err(Failure::new(exit::ERROR, text))
     }
 }

@@ -28,7 +28,7 @@ pub static COMMAND: Command<()> = Command {
            next steps. If it was interrupted, or a flag was wrong, run it again.\n\n\
            A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
            The member's settings come from the flags, from --config-file or ETCD_* variables, from /etc/default/etcd, or from the old\n\
-           data. Without --from, the source is the backup in /etc/default/quorate-backup. --copy uses neither of these two files.\n",
+           data. With --identity, the default of --from is in /etc/default/quorate-backup. --copy uses neither of these two files.\n",
     example: "  quorate restore --identity backup.key\n  \
               quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
               quorate restore --data-dir /var/lib/etcd/default --join --endpoints 10.0.0.1:2379",

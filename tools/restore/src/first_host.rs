@@ -96,7 +96,7 @@ pub fn choose(
         Ok(None) => {
             return fail(&sources, bad_args("--use must name a source from this table that has intact data"));
         }
-        Err(ChoiceError::NothingIntact) if let Some(advice) = report::unread_backup(host) => {
+        Err(ChoiceError::NothingIntact) if let Some(advice) = &host.unread_backup => {
             return fail(&sources, refused(format!("no source has intact data. {advice}")));
         }
         Err(error) => return fail(&sources, refused(report::choice_error(error, &sources, flag))),

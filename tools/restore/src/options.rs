@@ -18,7 +18,7 @@ use session::confirm::Confirmation;
 use terminal::argument;
 
 /// The flags that only a continuous backup can use.
-const BACKUP_FLAGS: [&str; 7] = [
+pub const BACKUP_FLAGS: [&str; 7] = [
     TO_TIME.name,
     TO_REVISION.name,
     CHAIN.name,

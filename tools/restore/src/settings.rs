@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
-use crate::planner::{Directory, Host};
-use backup::flags::IDENTITY;
+use crate::{
+    options::BACKUP_FLAGS,
+    planner::{Directory, Host},
+};
 use cobra::{
     exit::{Failure, bad_args},
     flag::Flags,
@@ -17,16 +19,18 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
     let member = member(flags)?;
     member.announce();
     local::fill_credentials(&member, flags);
-    let unread_backup = if member.is_from_file { fill_backup(flags) } else { None };
 
-    let own = member.settings;
+    let own = match member.settings.identified() {
+        Err(_) if flags.changed("peer-urls") => member.settings,
+        identified => identified.map_err(|error| bad_args(format!("{error}; or give --peer-urls")))?,
+    };
     let flag_or = |flag, setting| if flags.changed(flag) { flags.string(flag).to_owned() } else { setting };
     let data = flag_or("data-dir", own.data_dir);
     if data.is_empty() {
         return Err(bad_args("give the member's --data-dir"));
     }
 
-    Ok(Host {
+    let mut host = Host {
         directory: Directory {
             data,
             wal: Some(flag_or("wal-dir", own.wal_dir)).filter(|dir| !dir.is_empty()),
@@ -37,12 +41,16 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
         listed_urls: sorted(&own.listed_urls),
         is_auto: own.is_auto,
         has_settings: member.is_from_file && !["data-dir", "wal-dir"].iter().any(|name| flags.changed(name)),
-        unread_backup,
-    })
+        unread_backup: None,
+    };
+    if member.is_from_file {
+        host.unread_backup = fill_backup(flags, &host.directory.data);
+    }
+    Ok(host)
 }
 
 /// Takes this host's settings, unless the command is about another member than theirs.
-fn member(flags: &Flags) -> Result<Member, Failure> {
+fn member(flags: &mut Flags) -> Result<Member, Failure> {
     let of_caller = Member::of_caller(flags.string("config-file"))?;
     let has_config_file = flags.changed("config-file") || std::env::var_os("ETCD_CONFIG_FILE").is_some();
     let may_use_file = !flags.bool("copy") && !flags.changed("once") && !has_config_file;
@@ -65,22 +73,40 @@ fn member(flags: &Flags) -> Result<Member, Failure> {
     // The name and the WAL of one member must never be combined with the data of another.
     let resolved = |dir: &str| Path::new(dir).canonicalize().unwrap_or_else(|_| dir.into());
     let is_usual = resolved(given) == resolved(usual);
-    let is_unused = of_host.settings.wal_dir.is_empty() && !Path::new(usual).join("member").exists();
-    if !is_usual && !is_unused {
+    let is_only_moved = of_host.settings.wal_dir.is_empty() && !has_data(usual) && !has_data(given);
+    if !is_usual && !is_only_moved {
+        // The member of the settings may keep its data there.
+        if !has_data(usual) {
+            local::fill_credentials(&of_host, flags);
+        }
         return Ok(of_caller);
     }
     of_host.settings.data_dir = given.to_owned();
     Ok(of_host)
 }
 
-/// Makes the agent's backup a source. Returns its location instead if the caller has no key for it.
-fn fill_backup(flags: &mut Flags) -> Option<String> {
+fn has_data(dir: &str) -> bool {
+    Path::new(dir).join("member").exists()
+}
+
+/// Makes the agent's backup a source if the command needs one. Otherwise returns advice, because a location that is down
+/// must not block the restore of a member's own data.
+fn fill_backup(flags: &mut Flags, data_dir: &str) -> Option<String> {
     let agent = Agent::of_host().filter(|_| !flags.changed("from") && !flags.bool("join"))?;
-    if agent.is_encrypted() && !flags.changed(IDENTITY.name) {
-        return Some(agent.url.to_owned());
+    let is_wanted = BACKUP_FLAGS.iter().any(|name| flags.changed(name));
+    let is_chosen = flags.changed("use") && flags.string("use") == agent.url;
+    if is_wanted || is_chosen || !agent.is_encrypted() && !has_data(data_dir) {
+        agent.fill(flags, "from");
+        return None;
     }
-    agent.fill(flags, "from");
-    None
+
+    let url = argument(agent.url);
+    Some(match agent.is_encrypted() {
+        true => format!(
+            "The backup in {url} is encrypted, and may have later writes. To compare it, add --identity with its key file."
+        ),
+        false => format!("The backup may have later writes. To compare it, add --from {url}."),
+    })
 }
 
 fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {

@@ -66,6 +66,7 @@ fn member_settings(hosts: &[String], token: &str) -> String {
 # The settings of the etcd member. This file is the same on every host.
 
 # Each host finds its name and its address in this list.
+ETCD_NAME=
 ETCD_INITIAL_CLUSTER={list}
 ETCD_QUORATE_ADVERTISE_LISTED=true
 ETCD_INITIAL_CLUSTER_TOKEN={token}

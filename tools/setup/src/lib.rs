@@ -69,7 +69,7 @@ fn hosts(given: &[String]) -> Result<Vec<String>, String> {
         given.iter().map(|text| text.trim().trim_prefix('[').trim_suffix(']')).filter(|text| !text.is_empty())
     {
         tls::secret::check_host(text).map_err(|error| format!("--hosts: {error}"))?;
-        let address = text.parse::<IpAddr>().ok();
+        let address = text.parse().ok().as_ref().map(IpAddr::to_canonical);
         let host =
             address.map_or_else(|| text.trim_suffix('.').to_lowercase(), |address| address.to_string());
         if host.contains('*')

@@ -75,6 +75,7 @@ pub fn write(directory: &Path, files: &[File]) -> Outcome {
     let failed =
         |error: io::Error| Failure::new(exit::ERROR, format!("cannot write {shown}: {}", os_error(&error)));
     let is_empty = fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none());
+    fs::create_dir_all(directory.parent().unwrap_or(directory)).map_err(failed)?;
     match DirBuilder::new().mode(0o700).create(directory) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(failed(error)),
         Err(_) if !is_empty => {

@@ -8,6 +8,9 @@ use config::bracketed;
 use std::path::Path;
 use terminal::argument;
 
+/// The unit `quorate-backup.service` sees these folders read-only, or has temporary ones in their place.
+const SANDBOXED: [&str; 8] = ["/boot", "/etc", "/home", "/root", "/tmp", "/usr", "/var/lib/etcd", "/var/tmp"];
+
 pub fn text(cluster: &Cluster, directory: &Path) -> String {
     // scp would take a leading hyphen for a flag, and a colon for the end of a host's name.
     let given = directory.to_string_lossy();
@@ -33,6 +36,12 @@ pub fn text(cluster: &Cluster, directory: &Path) -> String {
         );
         units = "etcd quorate-backup";
         if let Some(location) = &backup.provision.directory {
+            if SANDBOXED.iter().any(|folder| Path::new(location).starts_with(folder)) {
+                text += &format!(
+                    "    The agent's systemd unit cannot keep files in {}. Under systemd, use a mount such as /mnt/backup.\n",
+                    argument(location)
+                );
+            }
             prepare = format!("       install -d -m 700 -o etcd -g etcd {}\n", argument(location));
         }
     }
@@ -49,10 +58,8 @@ pub fn text(cluster: &Cluster, directory: &Path) -> String {
         );
     }
     text + &format!(
-        "  2. On each host, as root, with the package installed:\n       \
-         tar --extract --keep-old-files --directory / --file {HOST_ARCHIVE}\n       \
-         rm {HOST_ARCHIVE}\n{prepare}       \
-         systemctl enable --now {units}\n  \
+        "  2. On each host, as root, with the package installed, and without etcd's settings or data:\n{prepare}       \
+         tar -xkf {HOST_ARCHIVE} -C / && rm {HOST_ARCHIVE} && systemctl enable --now {units}\n  \
          3. On one host:\n       \
          quorate cluster bootstrap\n       \
          quorate doctor\n\

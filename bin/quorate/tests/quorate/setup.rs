@@ -32,9 +32,14 @@ fn unpack(path: &Path) -> BTreeMap<String, (String, String)> {
 fn the_hosts_get_everything_but_the_private_key() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, out) = (dir.path(), dir.path().join("out"));
-    fs::write(dir.join("ca"), "a CA").unwrap();
-    let variables =
-        [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "hunter$2"), ("AWS_CA_BUNDLE", "ca")];
+    assert_eq!(run(dir, "secret new --output secret", &[]).0, Some(0));
+    assert_eq!(run(dir, "secret issue --secret-file secret --output tls", &[]).0, Some(0));
+    let variables = [
+        ("AWS_ACCESS_KEY_ID", "id"),
+        ("AWS_SECRET_ACCESS_KEY", "hunter$2"),
+        ("AWS_CA_BUNDLE", "tls/ca.crt"),
+        ("AWS_BEARER_TOKEN_BEDROCK", "private"),
+    ];
     let (code, printed) = run(dir, &format!("{SETUP} --backup s3://b/p"), &variables);
     assert_eq!(code, Some(0), "{printed}");
     assert!(
@@ -56,7 +61,7 @@ fn the_hosts_get_everything_but_the_private_key() {
     );
     assert!(files["etc/default/etcd"].1.contains("m2=https://b.example:2380,m3=https://[fd00::3]:2380\n"));
     assert!(files["etc/default/quorate-backup"].1.contains("AWS_SECRET_ACCESS_KEY=\"hunter\\$2\"\n"));
-    assert!(files.values().all(|(_, text)| !text.contains("AGE-SECRET-KEY")));
+    assert!(files.values().all(|(_, text)| !text.contains("AGE-SECRET-KEY") && !text.contains("private")));
 
     let key = fs::read_to_string(out.join("off-host/backup.key")).unwrap();
     let public = key.lines().next().unwrap().rsplit(' ').next().unwrap();
@@ -70,6 +75,12 @@ fn the_hosts_get_everything_but_the_private_key() {
     let (code, printed) = run(dir, SETUP, &[]);
     assert!(code == Some(128) && printed.contains("exists"), "{printed}");
     assert_eq!(unpack(&out.join("host.tar")), files);
+
+    assert_eq!(
+        run(dir, &format!("{SETUP}2 --backup s3://b/p --instance-credentials"), &variables).0,
+        Some(0)
+    );
+    assert!(!unpack(&dir.join("out2/host.tar"))["etc/default/quorate-backup"].1.contains("ACCESS_KEY"));
 }
 
 #[test]
@@ -80,6 +91,7 @@ fn a_backup_that_would_not_work_on_the_hosts_is_refused() {
         ("--backup s3://b/p", &[][..], "no credentials"),
         ("--backup s3://b/p", &temporary, "AWS_SESSION_TOKEN is temporary"),
         ("--backup gs://b/p", &[("GOOGLE_APPLICATION_CREDENTIALS", "absent")], "no such file"),
+        ("--backup s3://b/p --instance-credentials", &[("AWS_ENDPOINT_URL", "minio:9000")], "must be http"),
         ("--backup backups", &[], "absolute path"),
         ("--backup=", &[], "must be a directory"),
         ("--instance-credentials", &[], "needs --backup"),

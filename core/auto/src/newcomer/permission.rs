@@ -14,7 +14,7 @@ use notation::path::query_values;
 use std::collections::BTreeSet;
 use units::Time;
 
-/// A permission ends after this many election timeouts, so that a failed attempt does not succeed unattended later.
+/// A permission ends after this many election timeouts, so that no bootstrap begins unattended after a failed attempt.
 const PERMISSION_TIMEOUTS: u64 = 30;
 
 #[derive(Debug)]

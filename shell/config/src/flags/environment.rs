@@ -49,6 +49,11 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
         used.insert(name);
     }
 
+    // An empty name takes back the unit's default, in favour of the listed one.
+    if flags.bool("quorate-advertise-listed") && !flags.is_given("name") {
+        used.insert(table::variable_of("name"));
+    }
+
     verify(variables, &given, &used)?;
     Ok(outcome)
 }

@@ -1,6 +1,7 @@
 //! A store in a bucket of S3, Google Cloud Storage or Azure.
 
 use std::{
+    collections::BTreeMap,
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -17,7 +18,7 @@ use tokio::runtime::Handle;
 
 use super::{
     Cause, Error, Store,
-    settings::{Bucket, Settings},
+    settings::{self, Bucket, Settings},
     transport::NamedRegion,
 };
 
@@ -49,7 +50,7 @@ pub struct Cloud {
 }
 
 /// Returns the bucket and the prefix in the `rest` of a URL.
-pub fn split_url<'a>(scheme: &str, rest: &'a str) -> Result<(&'a str, &'a str), String> {
+fn split_url<'a>(scheme: &str, rest: &'a str) -> Result<(&'a str, &'a str), String> {
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     // The text is not repeated, because it may hold a password.
     if bucket.is_empty()
@@ -74,6 +75,26 @@ impl Cloud {
     ) -> Result<Cloud, String> {
         let (bucket, prefix) = split_url(scheme, rest)?;
         Cloud::new(&Settings::read(scheme, may_ask_instance, agent)?, bucket, prefix)
+    }
+
+    /// Returns the exported variables with which another host can open `SCHEME://BUCKET/PREFIX`. It makes no request.
+    pub fn exported(
+        scheme: &str,
+        rest: &str,
+        may_ask_instance: bool,
+    ) -> Result<BTreeMap<String, String>, String> {
+        let (bucket, prefix) = split_url(scheme, rest)?;
+        let settings = settings::exported(scheme, may_ask_instance)?;
+        let expires = |name: &&String| {
+            name.contains("TOKEN") && !name.contains("SAS") || name.contains("CONTAINER_CREDENTIALS")
+        };
+        if let Some(name) = settings.variables.keys().find(expires) {
+            return Err(format!(
+                "{name} is temporary, or belongs to this machine; unset it, and export a lasting key for the backup, or pass \
+                 --instance-credentials"
+            ));
+        }
+        Cloud::new(&settings, bucket, prefix).map(|_| settings.variables)
     }
 
     pub(super) fn new(settings: &Settings, name: &str, prefix: &str) -> Result<Cloud, String> {

@@ -9,8 +9,8 @@ use notation::os_error;
 use object_store::{
     BackoffConfig, ObjectStore, RetryConfig,
     aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
-    azure::MicrosoftAzureBuilder,
-    gcp::GoogleCloudStorageBuilder,
+    azure::{AzureConfigKey, MicrosoftAzureBuilder},
+    gcp::{GoogleCloudStorageBuilder, GoogleConfigKey},
     list::PaginatedListStore,
 };
 
@@ -30,6 +30,14 @@ const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 /// The variables that name the file of a Google key. `object_store` quotes a path that it cannot open.
 pub const KEY_FILE_VARIABLES: [&str; 3] =
     ["GOOGLE_APPLICATION_CREDENTIALS", "GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH"];
+
+/// The variables that this module reads itself.
+const OWN_VARIABLES: [&str; 4] = [
+    "AWS_CA_BUNDLE",
+    "AWS_ENDPOINT_URL_S3",
+    "AWS_REQUEST_CHECKSUM_CALCULATION",
+    "AWS_USE_DUALSTACK_ENDPOINT",
+];
 
 /// The library panics if one of these variables cannot stand in a header.
 const HEADER_VARIABLES: [&str; 5] =
@@ -135,35 +143,60 @@ impl Provider {
     }
 }
 
-/// Returns the exported variables of a cloud, for the agents on other hosts. A profile is the operator's own, and is not read.
+/// Returns the exported variables that a cloud's store reads, for the agents on other hosts. A profile is the operator's own,
+/// and so are the exported credentials if the agents ask for those of their machines.
 ///
 /// # Errors
-/// They hold no credentials, and the agents may not ask for their machines' own.
-pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<BTreeMap<String, String>, String> {
+/// The agents would have no credentials.
+pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<Settings, String> {
     let provider = Provider::find(scheme)?;
-    let variables = provider.exported();
-    match may_ask_instance || provider.has_credentials(&variables) {
-        true => Ok(variables),
-        false => Err(provider.lack_of_credentials()),
+    let is_read = |name: &str| {
+        let key = name.to_lowercase();
+        OWN_VARIABLES.contains(&name)
+            || match scheme {
+                "s3" => key.parse::<AmazonS3ConfigKey>().is_ok(),
+                "gs" => key.parse::<GoogleConfigKey>().is_ok(),
+                _ => key.parse::<AzureConfigKey>().is_ok(),
+            }
+    };
+    let is_credential = |name: &str| is_secret(name) || provider.credentials.concat().contains(&name);
+
+    let mut variables = provider.exported();
+    variables.retain(|name, _| is_read(name) && !(may_ask_instance && is_credential(name)));
+    if !may_ask_instance && !provider.has_credentials(&variables) {
+        return Err(provider.lack_of_credentials());
     }
+    Settings::of(&provider, variables, may_ask_instance)
 }
 
 impl Settings {
-    /// `agent` fills the variables that are not exported. Its credentials count only if the caller has none.
-    pub fn read(scheme: &str, mut may_ask_instance: bool, agent: Option<&Agent>) -> Result<Settings, String> {
+    /// Takes all settings from one side, so that nobody's credentials go to the other's endpoint. The `agent` comes first if
+    /// the location came from its file, and otherwise only if the caller's settings are incomplete.
+    pub fn read(scheme: &str, may_ask_instance: bool, agent: Option<&Agent>) -> Result<Settings, String> {
         let provider = Provider::find(scheme)?;
-        let Provider { scheme, credentials, .. } = provider;
-        let mut variables = provider.exported();
-        if let Some(agent) = agent {
-            let has_own = may_ask_instance || provider.has_credentials(&variables);
-            may_ask_instance |= !has_own && agent.has_flag(INSTANCE.name);
-            for (name, value) in provider.select(agent.variables().clone()) {
-                if !has_own || !is_secret(&name) {
-                    variables.entry(name).or_insert(value);
-                }
-            }
-        }
+        let of_caller = || Settings::of(&provider, provider.exported(), may_ask_instance);
+        let Some(agent) = agent else { return of_caller() };
 
+        let of_agent = || {
+            let variables = provider.select(agent.variables().clone());
+            let may_ask_instance = may_ask_instance || agent.has_flag(INSTANCE.name);
+            let is_complete = may_ask_instance || provider.has_credentials(&variables);
+            is_complete
+                .then(|| Settings::of(&provider, variables, may_ask_instance))
+                .inspect(|_| agent.announce())
+        };
+        match agent.is_in_use() {
+            true => of_agent().unwrap_or_else(of_caller),
+            false => of_caller().or_else(|error| of_agent().unwrap_or(Err(error))),
+        }
+    }
+
+    fn of(
+        provider: &Provider,
+        variables: BTreeMap<String, String>,
+        may_ask_instance: bool,
+    ) -> Result<Settings, String> {
+        let Provider { scheme, credentials, .. } = *provider;
         let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
         let mut settings = Settings { scheme, variables, retry };

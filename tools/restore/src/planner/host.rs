@@ -40,7 +40,7 @@ pub struct Host {
     pub is_auto: bool,
     /// True if the command has found the directories in this host's settings, as it will on the other hosts.
     pub has_settings: bool,
-    /// The location of this host's backup, if it is no source for lack of its key.
+    /// How to add this host's backup, if it is no source.
     pub unread_backup: Option<String>,
 }
 

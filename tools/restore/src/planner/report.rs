@@ -293,13 +293,6 @@ pub fn losses(plan: &Plan) -> Vec<String> {
     lines
 }
 
-pub fn unread_backup(host: &Host) -> Option<String> {
-    let url = argument(host.unread_backup.as_ref()?);
-    Some(format!(
-        "The backup in {url} is encrypted, and may have later writes. To compare it, add --identity with its key file."
-    ))
-}
-
 /// Says what the restore will do, and what will be missing.
 pub fn plan(host: &Host, plan: &Plan) -> String {
     let revision = plan.data().last_write().old_revision;
@@ -326,7 +319,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         }
     }
 
-    if let Some(advice) = unread_backup(host) {
+    if let Some(advice) = host.unread_backup.clone() {
         lines.push(advice);
     } else if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
