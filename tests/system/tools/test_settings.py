@@ -87,4 +87,4 @@ def test_incomplete_settings(host):
     SETTINGS.write_text(SETTINGS.read_text().replace("LISTED=true", "LISTED=false"))
     SETTINGS.with_name("quorate-backup").write_text("BACKUP_URL=s3://absent/etcd")
     printed = host.run("quorate", "doctor", env={"HOME": host.directory}, check=False).stdout
-    assert "The backup is not checked: no credentials" in printed and "1 of 1 members answered" in printed
+    assert "The backup is not checked: no credentials" in printed and "1 of 1 member answered" in printed

@@ -8,8 +8,8 @@ use config::bracketed;
 use std::path::Path;
 use terminal::argument;
 
-/// The unit `quorate-backup.service` sees these folders read-only, or has temporary ones in their place.
-const SANDBOXED: [&str; 8] = ["/boot", "/etc", "/home", "/root", "/tmp", "/usr", "/var/lib/etcd", "/var/tmp"];
+/// The unit `quorate-backup.service` sees these folders of the root read-only, or has temporary ones in their place.
+const SANDBOXED: [&str; 8] = ["boot", "etc", "home", "root", "tmp", "usr", "var/lib/etcd", "var/tmp"];
 
 pub fn text(cluster: &Cluster, directory: &Path) -> String {
     // scp would take a leading hyphen for a flag, and a colon for the end of a host's name.
@@ -36,7 +36,7 @@ pub fn text(cluster: &Cluster, directory: &Path) -> String {
         );
         units = "etcd quorate-backup";
         if let Some(location) = &backup.provision.directory {
-            if SANDBOXED.iter().any(|folder| Path::new(location).starts_with(folder)) {
+            if SANDBOXED.iter().any(|folder| Path::new(location).starts_with(Path::new("/").join(folder))) {
                 text += &format!(
                     "    The agent's systemd unit cannot keep files in {}. Under systemd, use a mount such as /mnt/backup.\n",
                     argument(location)
