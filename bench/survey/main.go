@@ -18,7 +18,7 @@ type scene struct {
 	onlyOurs bool
 }
 
-var scenes = slices.Concat(keyScenes, clusterScenes, listScenes, jobScenes, watchScenes, leaseScenes, httpScenes, accessScenes, commandScenes, toolScenes)
+var scenes = slices.Concat(keyScenes, clusterScenes, listScenes, jobScenes, recoveryScenes, watchScenes, leaseScenes, httpScenes, accessScenes, commandScenes, toolScenes)
 
 type side struct {
 	programs string

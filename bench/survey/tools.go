@@ -41,6 +41,9 @@ func tools(t *trial) {
 	t.tool("find-values", n, "find nowhere --values %s", at)
 	t.tool("history-key", n, "history %s %s", key("/flat/", 7), at)
 	t.tool("history-prefix", n, "history /flat/ %s", at)
+	c.fill("/few/", 20, 256)
+	t.tool("history-small-prefix", n, "history /few/ %s", at)
+	t.tool("usage-small-prefix", n, "usage /few/ %s", at)
 	console(t, c, n)
 
 	t.run("etcdctl", "snapshot", "save", "saved.db", "--endpoints="+c.url)
@@ -75,13 +78,10 @@ func console(t *trial, c *client, n int) {
 func backup(t *trial) {
 	c, keys, puts, value := t.member(), t.n(100_000), t.n(30_000), t.value(256)
 	c.fill("/k/", keys, 256)
-	t.run("quorate", "backup", "keygen", "--output=backup.key")
-	recipient := regexp.MustCompile(`age1\w+`).FindString((&process{log: t.path("backup.key")}).output())
 	t.timed = nil
 	var agent *process
 	t.step("base", keys, func() {
-		agent = t.start("quorate", "backup", "run", "--data-dir="+c.dataDir, "--to=store", "--recipient="+recipient, "--work-dir=.", "--endpoints="+c.url)
-		t.await("the base", func() bool { return strings.Contains(agent.output(), "stored the base") })
+		agent = t.backUp(c)
 		t.spent.cpu, t.spent.peak = agent.cpu(), agent.peak()
 	})
 	var middle time.Time

@@ -5,7 +5,7 @@
 //!
 //! To add a flag or command, add a row to [`table`] and dispatch its action in [`run`].
 
-mod checksum;
+pub mod checksum;
 pub mod console;
 mod defrag;
 pub mod files;

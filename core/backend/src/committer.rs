@@ -58,6 +58,11 @@ impl Committer {
         Ok(Committer { store, defragmentation: None, replaced: None })
     }
 
+    /// See [`Store::into_verified`].
+    pub fn into_verified(self) -> bolt::Verified {
+        self.store.into_verified()
+    }
+
     /// The last committed state.
     pub fn reader(&self) -> ReadTx {
         self.store.reader()

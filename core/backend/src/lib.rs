@@ -19,10 +19,10 @@ mod schema;
 mod view;
 
 pub use batch::{BATCH_CHANGES_MAX, Batch, Op};
-pub use bolt::{Error, KEY_MAX, ReadTx, Result, Slice};
+pub use bolt::{Error, KEY_MAX, Place, ReadTx, Result, Slice};
 pub use bucket::Bucket;
 pub use buffer::{Buffer, Ticket};
 pub use committer::{Abandoned, Committer};
 pub use hash::{FileHash, HashScope, hash};
 pub use schema::{meta, row_key};
-pub use view::{RowCursor, RowReader, View};
+pub use view::{LISTED, RowCursor, RowReader, View};

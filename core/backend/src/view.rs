@@ -5,7 +5,11 @@ use crate::{
     row_key::{PUT_BYTES, RowKey, TOMBSTONE_BYTES},
     rows::{self, Row, Segment},
 };
+use bolt::{Listed, Place};
 use bytes::Bytes;
+
+/// The value of [`bolt::Options::listed`] for a member's database.
+pub const LISTED: Listed = Listed { bucket: Bucket::Key.name(), numbering: number_of_put };
 
 /// An immutable view from [`crate::Buffer::view`], readable on any thread and cheap to clone.
 #[derive(Clone, Debug)]
@@ -31,8 +35,7 @@ impl View {
 
     /// Creates a reader for the many row lookups of a range request. See [`ReadTx::list_reader`].
     pub fn reader(&self) -> RowReader<'_> {
-        let committed = self.read_tx.list_reader(Bucket::Key.name(), number_of_put);
-        RowReader { segments: &self.segments, committed }
+        RowReader { segments: &self.segments, committed: self.read_tx.list_reader(LISTED) }
     }
 
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
@@ -74,9 +77,14 @@ impl RowReader<'_> {
         self.committed.mark_long();
     }
 
-    pub fn known_len(&self, at: RowKey) -> Option<usize> {
-        let uncommitted = rows::find(self.segments, at).map(Bytes::len);
-        uncommitted.or_else(|| self.committed.known_len(at.encode(&mut [0; TOMBSTONE_BYTES])))
+    /// `None` for an uncommitted row too.
+    pub fn place(&self, at: RowKey) -> Option<Place> {
+        self.committed.place(at.encode(&mut [0; TOMBSTONE_BYTES]))
+    }
+
+    /// The length of the row, if it is known without I/O. `place` is the result of [`RowReader::place`].
+    pub fn known_len(&self, at: RowKey, place: Option<Place>) -> Option<usize> {
+        place.map(Place::bytes).or_else(|| rows::find(self.segments, at).map(Bytes::len))
     }
 
     pub fn is_cached(&self, at: RowKey) -> Option<bool> {
@@ -86,11 +94,12 @@ impl RowReader<'_> {
     pub fn append(
         &mut self,
         at: RowKey,
+        place: Option<Place>,
         out: &mut Vec<u8>,
         head: impl Fn(usize, &mut Vec<u8>),
     ) -> Result<bool> {
         let Some(row) = rows::find(self.segments, at) else {
-            return self.committed.append(at.encode(&mut [0; TOMBSTONE_BYTES]), out, head);
+            return self.committed.append(at.encode(&mut [0; TOMBSTONE_BYTES]), place, out, head);
         };
         head(row.len(), out);
         out.extend_from_slice(row);

@@ -33,6 +33,7 @@ pub use check::PROBLEMS_MAX;
 pub use flaw::Flaw;
 pub use image::Image;
 pub use page::KEY_MAX;
+pub use places::{Listed, Place};
 pub use read::{Cursor, ReadTx, list::ListReader, scrub::Slice};
 pub use store::{
     Store,
@@ -73,6 +74,9 @@ pub struct Options {
     /// Bytes of memory for the table that remembers where values lie in the file. The table lets a range request read a
     /// value without its whole leaf page.
     pub places_bytes: usize,
+    /// The bucket whose values enter that table when the file is scanned, and when they are written. With `None`, values
+    /// enter it only when a list reads them.
+    pub listed: Option<Listed>,
     /// Page size of a file that is created; an existing file keeps its own.
     pub page_size: usize,
     /// Skips both fdatasyncs of a commit, for a scratch file.
@@ -86,6 +90,7 @@ impl Default for Options {
         Options {
             cache_bytes: 32 << 20,
             places_bytes: 32 << 20,
+            listed: None,
             page_size: 4096,
             no_sync: false,
             defragment_chunk_bytes: 512 << 10,

@@ -2,8 +2,8 @@
 //! and verifies only the values that it returns.
 //!
 //! A range request reads in the order of the users' keys, but the leaves are in the order of revisions. Without this
-//! table, each value would cost a read of its whole leaf. Only [`crate::ListReader`] fills the table. It belongs to one
-//! open file, and serves one bucket.
+//! table, each value would cost a read of its whole leaf. A leaf enters the table when the file is scanned, when a commit
+//! writes it, or else when a list reads it. The table belongs to one open file, and serves one bucket.
 //!
 //! Invariant: each leaf in the table belongs to the newest commit. If an older commit has a page with the same ID, then
 //! that is the same leaf, because a page cannot be overwritten while a reader holds a commit that uses it. So a reader of
@@ -12,6 +12,7 @@
 use crate::{page::Page, page_set::PageSet};
 use std::{
     collections::BTreeMap,
+    num::NonZeroU32,
     sync::{Mutex, MutexGuard},
 };
 
@@ -32,24 +33,69 @@ const RECENT_READS: u32 = 1024;
 /// numbers must ascend with the keys. A key that maps to `None` is left out of the table.
 pub type Numbering = fn(&[u8]) -> Option<u64>;
 
-/// The position of a value in the file, with the checksum that verifies the value without its leaf.
+/// The bucket that range requests read.
 #[derive(Clone, Copy, Debug)]
+pub struct Listed {
+    pub bucket: &'static [u8],
+    pub numbering: Numbering,
+}
+
+/// The position of a value in the file, with the checksum that verifies the value without its leaf. It is valid for the
+/// commit in which it was found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
-    pub leaf: u64,
+    leaf: NonZeroU32,
     /// The offset from the start of the leaf.
-    pub start: usize,
-    pub len: usize,
+    pub(crate) start: u32,
+    len: u32,
     /// The value's CRC-32C.
-    pub sum: u32,
+    pub(crate) sum: u32,
+}
+
+impl Place {
+    /// The length of the value.
+    pub fn bytes(self) -> usize {
+        self.len as usize
+    }
+
+    pub(crate) fn leaf(self) -> u64 {
+        self.leaf.get().into()
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Value {
     number: u64,
-    leaf: u32,
-    start: u32,
-    len: u32,
-    sum: u32,
+    place: Place,
+}
+
+impl Value {
+    fn leaf(&self) -> u32 {
+        self.place.leaf.get()
+    }
+}
+
+/// Appends the values of the leaf `id` to `values`, unless their keys do not continue the ascending order. A leaf without a
+/// checksum may have its keys in any order.
+fn append_values(id: u64, page: &Page, numbering: Numbering, values: &mut Vec<Value>) {
+    let Some(leaf) = u32::try_from(id).ok().and_then(NonZeroU32::new) else { return };
+    let before = values.len();
+    for element in (0..page.count()).map(|index| page.element(index)) {
+        if !element.is_bucket()
+            && let Some(number) = numbering(&page.bytes()[element.key()])
+        {
+            let value = element.value();
+            let sum = crc32c::crc32c(&page.bytes()[value.clone()]);
+            values.push(Value {
+                number,
+                place: Place { leaf, start: value.start as u32, len: value.len() as u32, sum },
+            });
+        }
+    }
+
+    if !values[before.saturating_sub(1)..].is_sorted_by(|a, b| a.number < b.number) {
+        values.truncate(before);
+    }
 }
 
 /// The positions of the values of neighbouring leaves, in key order. A group is never empty, and a leaf is never split
@@ -108,11 +154,23 @@ struct Table {
 }
 
 impl Table {
-    fn wants(&self, id: u32, values: usize) -> bool {
+    fn has_room(&self, values: usize) -> bool {
         let bytes = (self.values + values) * size_of::<Value>()
             + (self.leaves.len() + 1) * LEAF_BYTES
             + (self.groups.len() + 1) * GROUP_BYTES;
-        bytes <= self.bytes_max && self.heads.contains(id.into()) && !self.leaves.contains_key(&id)
+        bytes <= self.bytes_max
+    }
+
+    fn wants(&self, id: u64, values: usize) -> bool {
+        self.has_room(values)
+            && self.heads.contains(id)
+            && u32::try_from(id).is_ok_and(|id| !self.leaves.contains_key(&id))
+    }
+
+    /// Records the leaf whose first value is `first`.
+    fn add_leaf(&mut self, first: &Value) {
+        let read_at = self.reads.wrapping_sub(RECENT_READS);
+        self.leaves.insert(first.leaf(), Leaf { first: first.number, read_at });
     }
 
     /// Adds the values of one leaf, which must be in key order. Does nothing if their key range overlaps that of another
@@ -121,28 +179,32 @@ impl Table {
         let (Some(first), Some(last)) = (new.first(), new.last()) else { return };
         let old = self.take_group(first.number);
         let (before, after) = old.split_at(old.partition_point(|value| value.number < first.number));
-        let previous_leaf = before.last().map(|value| value.leaf);
-        if after.first().is_some_and(|next| next.number <= last.number || Some(next.leaf) == previous_leaf) {
-            return self.put_group(old.into());
+        let previous_leaf = before.last().map(Value::leaf);
+        if after.first().is_some_and(|next| next.number <= last.number || Some(next.leaf()) == previous_leaf)
+        {
+            return self.put_group(old);
         }
 
-        let read_at = self.reads.wrapping_sub(RECENT_READS);
-        self.leaves.insert(first.leaf, Leaf { first: first.number, read_at });
-        let mut values = [before, new, after].concat();
-        if values.len() > GROUP_VALUES_MAX {
-            let middle_leaf = values[values.len() / 2].leaf;
-            let start = values.iter().take_while(|value| value.leaf != middle_leaf).count();
-            let end = start + values[start..].iter().take_while(|value| value.leaf == middle_leaf).count();
-            self.put_group(values.split_off(if start > 0 { start } else { end }));
+        self.add_leaf(first);
+        let values = [before, new, after].concat();
+        if values.len() <= GROUP_VALUES_MAX {
+            return self.put_group(values.into());
         }
-        self.put_group(values);
+
+        let middle_leaf = values[values.len() / 2].leaf();
+        let start = values.iter().take_while(|value| value.leaf() != middle_leaf).count();
+        let end = start + values[start..].iter().take_while(|value| value.leaf() == middle_leaf).count();
+        let (low, high) = values.split_at(if start > 0 { start } else { end });
+        self.put_group(low.into());
+        self.put_group(high.into());
     }
 
     fn remove(&mut self, id: u32) {
         let Some(leaf) = self.leaves.remove(&id) else { return };
-        let mut values = self.take_group(leaf.first).into_vec();
-        values.retain(|value| value.leaf != id);
-        self.put_group(values);
+        let old = self.take_group(leaf.first);
+        let start = old.partition_point(|value| value.number < leaf.first);
+        let count = old[start..].iter().take_while(|value| value.leaf() == id).count();
+        self.put_group([&old[..start], &old[start + count..]].concat().into());
     }
 
     /// Removes the group of value positions whose key range covers the 64-bit key `number`, and returns its contents. If
@@ -155,11 +217,51 @@ impl Table {
         values
     }
 
-    fn put_group(&mut self, values: Vec<Value>) {
+    fn put_group(&mut self, values: Box<[Value]>) {
         let (Some(first), Some(last)) = (values.first(), values.last()) else { return };
         self.values += values.len();
-        // Copy the values into an allocation of the exact size, because shrinking the vector need not free any memory.
-        self.groups.insert(last.number, Group { first: first.number, values: values[..].into() });
+        self.groups.insert(last.number, Group { first: first.number, values });
+    }
+}
+
+/// Fills a new table from leaves that arrive in key order, a whole group at a time.
+#[derive(Debug)]
+pub struct Filling {
+    table: Table,
+    numbering: Numbering,
+    group: Vec<Value>,
+}
+
+impl Filling {
+    pub fn new(bytes_max: usize, numbering: Numbering) -> Filling {
+        Filling { table: Table { bytes_max, ..Table::default() }, numbering, group: Vec::new() }
+    }
+
+    pub fn add(&mut self, id: u64, leaf: &Page) {
+        if self.group.len() + leaf.count() > GROUP_VALUES_MAX {
+            self.end_group();
+        }
+        let before = self.group.len();
+        if !self.table.has_room(before + leaf.count()) {
+            return;
+        }
+
+        append_values(id, leaf, self.numbering, &mut self.group);
+        let highest = self.table.groups.last_key_value().map(|(last, _)| *last);
+        match self.group.get(before) {
+            Some(first) if Some(first.number) > highest => self.table.add_leaf(first),
+            _ => self.group.truncate(before),
+        }
+    }
+
+    fn end_group(&mut self) {
+        self.table.put_group(self.group[..].into());
+        self.group.clear();
+    }
+
+    pub fn finish(mut self) -> Places {
+        self.end_group();
+        Places(Mutex::new(self.table))
     }
 }
 
@@ -180,10 +282,8 @@ impl Places {
     pub fn find(&self, number: u64, heads: &PageSet) -> Option<Place> {
         let table = self.table();
         let (last, group) = table.groups.range(number..).next()?;
-        let Value { leaf, start, len, sum, .. } = *group.find(number, *last)?;
-
-        let place = Place { leaf: leaf.into(), start: start as usize, len: len as usize, sum };
-        heads.contains(place.leaf).then_some(place)
+        let place = group.find(number, *last)?.place;
+        heads.contains(place.leaf()).then_some(place)
     }
 
     /// Records that a value was read from the leaf `id`. Returns true if that leaf was also read within the last
@@ -201,24 +301,14 @@ impl Places {
     /// Remembers the positions and checksums of the values in a verified leaf, if the table has room. The caller must
     /// hold a commit to which the leaf belongs.
     pub fn remember(&self, id: u64, page: &Page, numbering: Numbering) {
-        let Some(leaf) = u32::try_from(id).ok().filter(|id| self.table().wants(*id, page.count())) else {
+        if !self.table().wants(id, page.count()) {
             return;
-        };
-
-        let mut values = Vec::with_capacity(page.count());
-        for element in (0..page.count()).map(|index| page.element(index)) {
-            if !element.is_bucket()
-                && let Some(number) = numbering(&page.bytes()[element.key()])
-            {
-                let value = element.value();
-                let sum = crc32c::crc32c(&page.bytes()[value.clone()]);
-                values.push(Value { number, leaf, start: value.start as u32, len: value.len() as u32, sum });
-            }
         }
+        let mut values = Vec::with_capacity(page.count());
+        append_values(id, page, numbering, &mut values);
 
-        // A leaf without a checksum may have its keys in any order.
         let mut table = self.table();
-        if table.wants(leaf, values.len()) && values.is_sorted_by(|a, b| a.number < b.number) {
+        if table.wants(id, values.len()) {
             table.insert(&values);
         }
     }
@@ -262,7 +352,7 @@ mod tests {
     fn a_reader_gets_only_the_places_that_its_commit_shares_with_the_newest() {
         let [old, new] = [heads(&[2, 3]), heads(&[2, 4])];
         let places = Places::new(usize::MAX);
-        let leaves = |heads| [1, 2, 5].map(|number| places.find(number, heads).map(|place| place.leaf));
+        let leaves = |heads| [1, 2, 5].map(|number| places.find(number, heads).map(Place::leaf));
         places.on_commit(&old, []);
         places.remember(2, &leaf(2, &[1, 3]), NUMBERING);
         places.remember(3, &leaf(3, &[5, 6]), NUMBERING);
@@ -288,6 +378,20 @@ mod tests {
         places.on_commit(&heads(&[3]), [2]);
         places.remember(3, &leaf(3, &[5]), NUMBERING);
         assert!(places.find(5, &all).is_some());
+    }
+
+    #[test]
+    fn a_scan_fills_the_table_with_the_leaves_that_are_in_order() {
+        let mut filling = Filling::new(usize::MAX, NUMBERING);
+        let leaves =
+            [(2, &[1, 2, 3][..]), (3, &[3, 4]), (4, &[6, 5]), (5, &[7, 8]), (6, &[8, 9, 10]), (7, &[11])];
+        leaves.iter().for_each(|(id, keys)| filling.add(*id, &leaf(*id, keys)));
+        let places = filling.finish();
+
+        let all = heads(&[2, 3, 4, 5, 6, 7]);
+        places.on_commit(&all, [7]);
+        let found = (1..=11).map(|number| places.find(number, &all).map_or(0, Place::leaf));
+        assert_eq!(Vec::from_iter(found), [2, 2, 2, 0, 0, 0, 5, 5, 0, 0, 0]);
     }
 
     proptest! {
@@ -319,7 +423,7 @@ mod tests {
             }
 
             for key in 0..=u8::MAX {
-                let found = places.find(numbering(&[key]).unwrap(), &all).map(|place| place.leaf);
+                let found = places.find(numbering(&[key]).unwrap(), &all).map(Place::leaf);
                 prop_assert_eq!(found, model.iter().find(|(_, keys)| keys.contains(&key)).map(|(id, _)| *id));
             }
         }

@@ -144,6 +144,11 @@ impl ReadTx {
         Arc::ptr_eq(&self.commit, &other.commit)
     }
 
+    /// Tells this commit from the others of the same file.
+    pub fn txid(&self) -> u64 {
+        self.commit.meta.txid
+    }
+
     /// True if this commit's root page has a checksum. Always false if Go etcd wrote the commit.
     pub fn is_last_commit_checksummed(&self) -> bool {
         self.commit.has_checksum

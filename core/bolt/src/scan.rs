@@ -4,13 +4,15 @@
 //! If the caller wants the rows of one bucket, that bucket is read in key order instead, so that no page is read twice.
 
 use crate::{
-    Result,
+    Options, Result,
+    commit::Inventory,
     file::{Keep, PagedFile, check_number, corrupt},
     flaw::Flaw,
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
     page::{BucketRoot, BucketValue, DEPTH_MAX, FREELIST_FLAG, Header, PAGE_HEADER, Page},
     page_set::PageSet,
+    places::{Filling, Places},
     runs::{RunReader, Sweep, runs},
 };
 
@@ -18,6 +20,8 @@ use crate::{
 pub struct RowVisitor<'a> {
     pub bucket: &'a [u8],
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
+    /// The settings of the table of places.
+    pub options: &'a Options,
 }
 
 #[derive(Debug)]
@@ -29,6 +33,20 @@ pub struct Scanned {
     pub unchecked_pages: u64,
     /// The ID of each branch and leaf page in use, without their overflow pages.
     pub heads: PageSet,
+    /// The places of the visited rows, if they are those of [`Options::listed`].
+    pub places: Option<Places>,
+}
+
+impl Scanned {
+    pub fn inventory(&self) -> Inventory {
+        let Scanned { free, unchecked_pages, heads, .. } = self;
+        Inventory {
+            heads: heads.clone(),
+            free_pages: free.count(),
+            held_pages: 0,
+            unchecked_pages: *unchecked_pages,
+        }
+    }
 }
 
 /// Verifies every page that the commit `meta` reaches, and derives the free pages from that.
@@ -58,6 +76,10 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
     };
     scan.levels()?;
 
+    let mut filling = visitor.as_ref().and_then(|RowVisitor { bucket, options, .. }| {
+        let listed = options.listed.filter(|listed| listed.bucket == *bucket)?;
+        Some(Filling::new(options.places_bytes, listed.numbering))
+    });
     if let (Some(visitor), Some(root)) = (visitor, scan.found.take()) {
         let top = match root {
             BucketRoot::Inline(page) => page,
@@ -67,10 +89,17 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
                 page
             }
         };
-        Sweep { file, meta, row: visitor.row, page: &mut |id, page| scan.count(id, page) }.below(&top)?;
+        let page = &mut |id, page: &Page| {
+            if let Some(filling) = filling.as_mut().filter(|_| page.is_leaf()) {
+                filling.add(id, page);
+            }
+            scan.count(id, page)
+        };
+        Sweep { file, meta, row: visitor.row, page }.below(&top)?;
     }
 
-    Ok(Scanned { free: scan.used.free(), freelist, unchecked_pages: scan.unchecked_pages, heads: scan.heads })
+    let Scan { used, unchecked_pages, heads, .. } = scan;
+    Ok(Scanned { free: used.free(), freelist, unchecked_pages, heads, places: filling.map(Filling::finish) })
 }
 
 fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {

@@ -10,7 +10,7 @@ pub mod write;
 
 use crate::{
     Error, Options, ReadTx, Result,
-    commit::{Commit, Inventory},
+    commit::Commit,
     file::PagedFile,
     flaw::Flaw,
     freelist::{Extent, FreePages},
@@ -58,7 +58,7 @@ impl Store {
     /// Opens or creates `path`. Takes `flock(LOCK_EX)` on it; `Err(Locked)` when another process holds it.
     /// Free pages are found by walking the tree.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
-        Store::open_with(disk, path, options, |file, meta| scan(file, meta, None))
+        Store::open_with(disk, path, options, |file, meta, _| scan(file, meta, None))
     }
 
     /// Like [`Store::open`], and also passes every key and value of `bucket` to `row`, in key order. This saves the
@@ -70,14 +70,16 @@ impl Store {
         bucket: &[u8],
         row: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<Store> {
-        Store::open_with(disk, path, options, |file, meta| scan(file, meta, Some(RowVisitor { bucket, row })))
+        Store::open_with(disk, path, options, |file, meta, options| {
+            scan(file, meta, Some(RowVisitor { bucket, row, options }))
+        })
     }
 
     fn open_with(
         disk: Arc<dyn Disk>,
         path: &Path,
         options: Options,
-        scan: impl FnOnce(&PagedFile, &Meta) -> Result<Scanned>,
+        scan: impl FnOnce(&PagedFile, &Meta, &Options) -> Result<Scanned>,
     ) -> Result<Store> {
         if !options.page_size.is_power_of_two() || !PAGE_SIZES.contains(&options.page_size) {
             return Err(Error::Invalid(format!("page size {}", options.page_size)));
@@ -105,13 +107,13 @@ impl Store {
             disk.sync_dir(parent(path))?;
         }
 
-        let places = Places::new(options.places_bytes);
-        let file =
-            Arc::new(PagedFile { places, ..PagedFile::new(file, meta.page_size, options.cache_bytes) });
-        let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta)?;
+        let mut file = PagedFile::new(file, meta.page_size, options.cache_bytes);
+        let scanned = scan(&file, &meta, &options)?;
+        let inventory = scanned.inventory();
+        let Scanned { free, freelist, heads, places, .. } = scanned;
+        file.places = places.unwrap_or_else(|| Places::new(options.places_bytes));
         file.places.on_commit(&heads, []);
-        let inventory = Inventory { heads, free_pages: free.count(), held_pages: 0, unchecked_pages };
-        let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
+        let commit = Arc::new(Commit::load(Arc::new(file), meta, Some(inventory), None)?);
 
         Ok(Store {
             disk,

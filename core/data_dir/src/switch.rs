@@ -46,7 +46,7 @@ pub struct Paths {
     member: PathBuf,
     /// The directory under which each restore keeps the data that it has replaced.
     pub aside: PathBuf,
-    /// The staging directory for the new `snap` directory and the new marker files. It also holds a copy of the old WAL,
+    /// The staging directory for the new `snap` directory and the new marker files. It also holds the old WAL,
     /// under `old`.
     pub staging: PathBuf,
     /// The staging directory for the new WAL, and for the file that names the directory to which the old data moves.
@@ -100,19 +100,19 @@ impl Paths {
         remove(disk, &self.wal_staging)
     }
 
-    /// Copies the old WAL to the staging directory, writes the marker files that name the old clusters, and makes the
+    /// Links or copies the old WAL into the staging directory, writes the marker files that name the old clusters, and makes the
     /// staging directories durable. Returns the directory that will keep the old data.
     pub fn seal(&self, disk: &dyn Disk, ancestry: &Ancestry, stem: &str) -> io::Result<PathBuf> {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
         for name in segments(disk, &self.layout.wal_dir)? {
-            copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
+            keep(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
         }
 
         // Copy the marker files to the old data, even those that also stay in place, because some decide how its WAL is replayed.
         for name in marker::treated(&[OnRestore::Rewritten, OnRestore::SetAside, OnRestore::Kept]) {
             if disk.exists(&self.member.join(name))? {
-                copy_by(disk, &self.member.join(name), &old_wal.with_file_name(name), read_what_is_left)?;
+                copy(disk, &self.member.join(name), &old_wal.with_file_name(name))?;
             }
         }
 
@@ -184,7 +184,7 @@ impl Paths {
 
         // The new log has a single segment.
         if let Some(new) = segments(disk, &self.fence.join("wal"))?.pop() {
-            // Delete the old WAL segments. `seal` has copied them, and the copies are in the directory `aside` by now.
+            // Delete the old WAL segments. `seal` has kept them, and they are in the directory `aside` by now.
             for copied in segments(disk, wal_dir)? {
                 disk.remove_file(&wal_dir.join(copied))?;
             }
@@ -211,9 +211,15 @@ pub fn segments(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
     Ok(wal::segment_names(disk, dir)?.into_iter().filter(|name| name != FENCE).collect())
 }
 
-/// Copies a file and syncs the copy. Chunks of zeroes, such as the unused end of a segment, take no space.
-pub fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
-    copy_by(disk, from, to, |file, chunk, offset| file.read_at(chunk, offset))
+/// Makes the content of `from` durable at `to` too. `from` must not be written again while `to` is needed.
+fn keep(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    if disk.link(from, to).is_ok() {
+        return disk.open(to, OpenMode::Read)?.sync_data();
+    }
+
+    // NFS may report a failure after it has made the link. The copy would then truncate the original.
+    disk::small_file::remove(disk, to)?;
+    copy(disk, from, to)
 }
 
 /// Reads from `file` like `read_at`, but fills unreadable pages with zeroes. Bad sectors are a common reason for a restore.
@@ -232,12 +238,8 @@ fn read_what_is_left(file: &dyn File, chunk: &mut [u8], offset: u64) -> io::Resu
     Ok(count)
 }
 
-fn copy_by(
-    disk: &dyn Disk,
-    from: &Path,
-    to: &Path,
-    read: impl Fn(&dyn File, &mut [u8], u64) -> io::Result<usize>,
-) -> io::Result<()> {
+/// Copies what can be read of a file, and syncs the copy. Chunks of zeroes, such as the unused end of a segment, take no space.
+fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     let from = disk.open(from, OpenMode::Read)?;
     let to = disk.open(to, OpenMode::Truncate)?;
     let len = from.len()?;
@@ -246,7 +248,7 @@ fn copy_by(
     let mut chunk = vec![0; CHUNK_BYTES];
     let zeroes = vec![0; CHUNK_BYTES];
     for offset in (0..len).step_by(CHUNK_BYTES) {
-        let count = read(&*from, &mut chunk, offset)?;
+        let count = read_what_is_left(&*from, &mut chunk, offset)?;
         if chunk[..count] != zeroes[..count] {
             to.write_at(&chunk[..count], offset)?;
         }

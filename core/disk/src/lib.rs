@@ -98,6 +98,10 @@ pub trait Disk: Send + Sync + Debug {
     /// Renames `from` to `to`, atomically replacing any file there. Durable only after `sync_dir` of the parent
     /// directory.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Gives a file a second name. Fails across file systems, and on some of them.
+    fn link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.

@@ -355,6 +355,23 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    /// Each directory below the root counts as a file system of its own.
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        if from.components().take(2).ne(to.components().take(2)) {
+            return Err(io::ErrorKind::CrossesDevices.into());
+        }
+
+        let mut state = self.lock();
+        let inode = state.tree.find(from)?.ok_or(io::ErrorKind::NotFound)?;
+        let target = state.tree.parent_of(to)?;
+        if state.tree.find(to)?.is_some() {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        state.change(FaultOn::Name)?;
+        state.tree.link(target, inode);
+        Ok(())
+    }
+
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;

@@ -263,13 +263,26 @@ impl Indexed<'_> {
     }
 
     /// Feeds the rows of the current keys into `hash`.
-    pub(crate) fn hash_keys(self, hash: &mut Sha256) -> backend::Result<()> {
-        let mut rows = self.writes.view.rows(0, 0)?;
-        while let Some(row) = next_write(&mut rows)? {
-            if self.is_current(&row, self.writes.revision)? {
-                hash.update(&row.value);
+    pub(crate) fn hash_keys(
+        self,
+        hash: &mut Sha256,
+        on_progress: &mut dyn FnMut(u64, u64),
+    ) -> backend::Result<()> {
+        let view = &self.writes.view;
+        view.read_tx.begin_pass();
+        let mut rows = view.rows(0, 0)?.in_runs();
+        let mut current = self.mvcc.current_rows().peekable();
+        let mut read_bytes = 0;
+        while let Some((at, row)) = rows.next_borrowed()? {
+            if current.next_if_eq(&at).is_some() {
+                hash.update(row);
             }
+            read_bytes += row.len() as u64;
+            on_progress(read_bytes, view.read_tx.size_in_use());
         }
+
+        // Each row of the index was read from this database.
+        debug_assert!(current.next().is_none());
         Ok(())
     }
 

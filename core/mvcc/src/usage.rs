@@ -3,10 +3,10 @@
 //! The bytes are those of keys and values, as a client would count them. The database file needs more.
 //!
 //! [`UsageWalk`] reads the rows in revision order, and asks the index which of them are live. So it needs no memory per
-//! key, and does not hold up compaction.
+//! key, and does not hold up compaction. For a prefix with few keys, it reads only the rows that the index lists.
 
-use crate::{Error, KeyValueRef, Mvcc, Revision};
-use backend::View;
+use crate::{Error, KeyRange, KeyValueRef, Mvcc, PutWalk, Revision, store::scan::missing};
+use backend::{View, row_key::RowKey};
 use bytes::Bytes;
 use messages::usage::Sums;
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -22,6 +22,11 @@ const SLICE_KEYS_MAX: usize = 1024;
 /// One step of a space usage scan ([`UsageWalk::read`]) stops after this many bytes of rows, so that other jobs get the
 /// reader thread.
 const SLICE_BYTES_MAX: usize = 2 << 20;
+/// A prefix has few keys if it has less than this share of all, because a single row costs several times as much as a row
+/// in a scan of the file.
+const FEW_KEYS_DIVISOR: usize = 8;
+/// It must also have fewer than this many, which the main loop counts in under a millisecond.
+const FEW_KEYS_MAX: usize = 32 << 10;
 
 /// Returns `key` up to and including its `depth`th slash, or all of it if it has fewer. A slash at the start
 /// does not count, so that `/a/b` and `a/b` have the same levels.
@@ -130,17 +135,30 @@ pub struct UsageWalk {
     pub revision: i64,
     tally: Tally,
     limit: usize,
-    /// The revision of the row at which the next [`UsageWalk::read`] starts; `None` once all rows are read.
-    next: Option<Revision>,
+    source: Source,
     slice: Vec<Version>,
     read_bytes: u64,
     result: Option<Largest>,
 }
 
+/// Where a walk finds its next rows.
+#[derive(Debug)]
+enum Source {
+    Undecided,
+    /// In the file, from this revision on.
+    File(Revision),
+    /// In the index. The walk is `None` once it has passed all keys.
+    Index {
+        walk: Option<PutWalk>,
+        unread: Vec<Version>,
+    },
+    Exhausted,
+}
+
 #[derive(Debug)]
 struct Version {
     key: Bytes,
-    at: Revision,
+    at: RowKey,
     bytes: usize,
     is_live: bool,
 }
@@ -149,8 +167,8 @@ impl UsageWalk {
     /// Prepares a scan that sums the space usage of all rows up to `revision` in `tally`. Its result lists the `limit`
     /// largest groups of keys.
     pub fn new(revision: i64, tally: Tally, limit: usize) -> UsageWalk {
-        let next = Some(Revision { main: 0, sub: 0 });
-        UsageWalk { revision, tally, limit, next, slice: Vec::new(), read_bytes: 0, result: None }
+        let source = Source::Undecided;
+        UsageWalk { revision, tally, limit, source, slice: Vec::new(), read_bytes: 0, result: None }
     }
 
     /// Adds the previous slice of rows to the usage sums, after [`UsageWalk::judge`] has marked which of them are live.
@@ -160,11 +178,44 @@ impl UsageWalk {
             self.tally.add(&key, Sums::of(bytes, is_live));
         }
 
-        let Some(next) = self.next.take() else {
-            self.result = Some(std::mem::take(&mut self.tally).finish(self.limit));
-            return Ok(());
-        };
+        match std::mem::replace(&mut self.source, Source::Exhausted) {
+            Source::Undecided => self.read_file(view, Revision { main: 0, sub: 0 }),
+            Source::File(next) => self.read_file(view, next),
+            Source::Index { walk, unread } => self.read_listed(view, walk, unread),
+            Source::Exhausted => {
+                self.result = Some(std::mem::take(&mut self.tally).finish(self.limit));
+                Ok(())
+            }
+        }
+    }
 
+    fn read_listed(
+        &mut self,
+        view: &View,
+        walk: Option<PutWalk>,
+        mut unread: Vec<Version>,
+    ) -> Result<(), Error> {
+        let mut reader = view.reader();
+        reader.mark_long();
+        let mut row = Vec::new();
+        while reader.bytes_read() < SLICE_BYTES_MAX
+            && let Some(Version { key, at, is_live, .. }) = unread.pop()
+        {
+            row.clear();
+            if !reader.append(at, reader.place(at), &mut row, |_, _| {})? {
+                return Err(missing(at.into()).into());
+            }
+            self.read_bytes += (backend::row_key::PUT_BYTES + row.len()) as u64;
+            self.tally.add(&key, Sums::of(key.len() + KeyValueRef::decode(&row)?.value.len(), is_live));
+        }
+
+        if walk.is_some() || !unread.is_empty() {
+            self.source = Source::Index { walk, unread };
+        }
+        Ok(())
+    }
+
+    fn read_file(&mut self, view: &View, next: Revision) -> Result<(), Error> {
         if self.read_bytes == 0 {
             view.read_tx.begin_pass();
         }
@@ -172,7 +223,7 @@ impl UsageWalk {
         let end = self.read_bytes + SLICE_BYTES_MAX as u64;
         while let Some((at, row)) = rows.next()?.filter(|(at, _)| at.main <= self.revision) {
             if self.read_bytes >= end || self.slice.len() == SLICE_KEYS_MAX {
-                self.next = Some(at.into());
+                self.source = Source::File(at.into());
                 break;
             }
 
@@ -180,18 +231,40 @@ impl UsageWalk {
             let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row)?;
             if self.tally.covers(key) {
                 let bytes = key.len() + value.len();
-                self.slice.push(Version { key: row.slice_ref(key), at: at.into(), bytes, is_live: false });
+                self.slice.push(Version { key: row.slice_ref(key), at, bytes, is_live: false });
             }
         }
         Ok(())
     }
 
-    /// Looks up in the index which of the rows just read are live. If this scan's revision has been compacted
-    /// meanwhile, the lookup uses the compaction's revision instead, and the sums become an estimate.
+    /// Looks up in the index which of the rows just read are live, or which rows to read next. If this scan's revision has
+    /// been compacted meanwhile, the lookup uses the compaction's revision instead, and the sums become an estimate. The
+    /// next [`UsageWalk::read`] needs a view of this moment.
     pub fn judge(&mut self, mvcc: &Mvcc) {
         let revision = self.revision.max(mvcc.compact_revision()).min(mvcc.revision());
         for version in &mut self.slice {
-            version.is_live = mvcc.row(&version.key, revision) == Some(version.at);
+            version.is_live = mvcc.row(&version.key, revision) == Some(version.at.into());
+        }
+
+        if matches!(self.source, Source::Undecided) && !self.tally.prefix.is_empty() {
+            let range = KeyRange::prefix(&self.tally.prefix);
+            let few = (mvcc.index().len() / FEW_KEYS_DIVISOR).min(FEW_KEYS_MAX);
+            if mvcc.keys_within(&range, few) < few {
+                self.source =
+                    Source::Index { walk: Some(PutWalk::new(range, self.revision)), unread: Vec::new() };
+            }
+        }
+
+        if let Source::Index { walk, unread } = &mut self.source {
+            // A compaction may have removed rows that were left over from the last step.
+            unread.retain(|it| {
+                mvcc.index().rows_from(&it.key, it.at.main).find(|row| *row >= it.at) == Some(it.at)
+            });
+            let room = SLICE_KEYS_MAX.saturating_sub(unread.len());
+            let mut list = |key: &[u8], at, is_live| {
+                unread.push(Version { key: Bytes::copy_from_slice(key), at, bytes: 0, is_live });
+            };
+            walk.take_if(|walk| walk.step_rows(mvcc, room, &mut list));
         }
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::ops::Bound;
 
 /// The half-open key interval of a request: one key, `[key, end)`, or everything from `key`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRange {
     pub key: Bytes,
     pub end: RangeEnd,
@@ -13,7 +13,7 @@ pub struct KeyRange {
 /// The bounds of a key range, in the form that ordered maps take.
 pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RangeEnd {
     /// Just the one key.
     Single,

@@ -13,6 +13,8 @@ use crate::{colour::understands_escapes, grouped};
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time before a job's first line.
 const JOB_DELAY: Duration = Duration::from_secs(5);
+/// The time left is estimated only after this long.
+const ESTIMATE_DELAY: Duration = Duration::from_secs(1);
 /// Returns to the start of the line and erases it.
 const ERASE: &str = "\r\x1b[K";
 
@@ -26,25 +28,33 @@ pub struct Progress {
     /// `None` without a terminal.
     due: Option<Instant>,
     is_shown: bool,
-    /// The start of a job.
-    started: Option<Instant>,
+    started: Instant,
+    is_job: bool,
 }
 
 impl Progress {
     #[must_use]
     pub fn bytes(label: &'static str, total: u64) -> Progress {
         let due = understands_escapes(&stderr()).then(|| Instant::now() + INTERVAL);
-        Progress { label, done: 0, total, unit: si_size, due, is_shown: false, started: None }
+        Progress {
+            label,
+            done: 0,
+            total,
+            unit: si_size,
+            due,
+            is_shown: false,
+            started: Instant::now(),
+            is_job: false,
+        }
     }
 
-    /// Counts the bytes of one of etcd's own commands, and shows the time left. Scripts read these commands through terminals too. So
-    /// the line appears only after a few seconds, and ends with a newline.
+    /// Counts the bytes of one of etcd's own commands. Scripts read these commands through terminals too. So the line
+    /// appears only after a few seconds, and ends with a newline.
     #[must_use]
     pub fn job(label: &'static str, total: u64) -> Progress {
-        let now = Instant::now();
         let mut progress = Progress::bytes(label, total);
-        progress.due = progress.due.and(Some(now + JOB_DELAY));
-        progress.started = Some(now);
+        progress.due = progress.due.and(Some(progress.started + JOB_DELAY));
+        progress.is_job = true;
         progress
     }
 
@@ -71,7 +81,8 @@ impl Progress {
     }
 
     fn show(&self) {
-        let _unseen = write!(stderr(), "{ERASE}{}", self.line(self.started.map(|started| started.elapsed())));
+        let took = Some(self.started.elapsed()).filter(|took| *took >= ESTIMATE_DELAY);
+        let _unseen = write!(stderr(), "{ERASE}{}", self.line(took));
     }
 
     fn line(&self, took: Option<Duration>) -> String {
@@ -89,7 +100,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if self.is_shown && self.started.is_some() {
+        if self.is_shown && self.is_job {
             let _unseen = writeln!(stderr(), "{ERASE}{}", self.line(None));
         } else if self.is_shown {
             let _unseen = write!(stderr(), "{ERASE}");

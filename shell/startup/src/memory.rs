@@ -31,7 +31,7 @@ pub struct Sizes {
     pub catchup: usize,
     /// Each of the page cache and the row cache.
     pub cache: usize,
-    /// The places of the rows that lists have read. Like the key index, they grow with the database.
+    /// The places of the rows in the file, for lists. Like the key index, they grow with the database.
     pub places: usize,
     /// The entries of one backend batch. Ten batches may be in flight.
     pub batch: usize,
@@ -40,6 +40,11 @@ pub struct Sizes {
 impl Sizes {
     pub fn of(config: &Config) -> Sizes {
         Sizes::new(*AVAILABLE, usize::try_from(config.limits.client_memory_bytes).unwrap_or(usize::MAX))
+    }
+
+    /// The sizes of a member with default settings on this host. The tools take their buffers from them.
+    pub fn of_host() -> Sizes {
+        Sizes::new(*AVAILABLE, 0)
     }
 
     /// The memory budget for clients, with the shares of what they keep.

@@ -48,7 +48,12 @@ pub fn disk(config: &Config, real: Arc<dyn Disk>) -> Arc<dyn Disk> {
 
 pub fn bolt_options(config: &Config) -> bolt::Options {
     let cache_bytes = if config.storage.locked { usize::MAX } else { Sizes::of(config).cache };
-    bolt::Options { cache_bytes, places_bytes: Sizes::of(config).places, ..bolt::Options::default() }
+    bolt::Options {
+        cache_bytes,
+        places_bytes: Sizes::of(config).places,
+        listed: Some(backend::LISTED),
+        ..bolt::Options::default()
+    }
 }
 
 pub(crate) fn state_options(config: &Config) -> state::Options {

@@ -157,7 +157,12 @@ pub fn layout() -> Layout {
 }
 
 pub fn bolt_options() -> bolt::Options {
-    bolt::Options { cache_bytes: 1 << 20, defragment_chunk_bytes: 4 << 10, ..bolt::Options::default() }
+    bolt::Options {
+        cache_bytes: 1 << 20,
+        defragment_chunk_bytes: 4 << 10,
+        listed: Some(backend::LISTED),
+        ..bolt::Options::default()
+    }
 }
 
 pub fn state_options() -> state::Options {

@@ -1,8 +1,9 @@
 //! A store with its keys: writes objects, and reads them only after checking their digest.
 
-use std::{ops::ControlFlow, sync::mpsc, thread};
+use std::{collections::VecDeque, ops::ControlFlow, panic::resume_unwind, sync::mpsc, thread};
 
 use bytes::Bytes;
+use startup::memory::Sizes;
 
 use crate::{
     error::Error,
@@ -14,8 +15,8 @@ use crate::{
     store::{Cause, Store},
 };
 
-/// Objects that are read at a time. An idle cluster writes 17,000 small ones a day.
-const READERS: usize = 8;
+/// Objects that are fetched at a time, if they are small. An idle cluster writes 17,000 of them a day.
+const FETCHES_MAX: usize = 8;
 
 pub struct Archive {
     pub store: Box<dyn Store>,
@@ -116,6 +117,10 @@ impl Archive {
     }
 
     pub fn read(&self, object: &Object) -> Result<Bytes, Error> {
+        self.decode(object, self.fetch(object)?)
+    }
+
+    fn fetch(&self, object: &Object) -> Result<Bytes, Error> {
         let stored = match self.store.get(&object.chain.to_string(), &object.name()) {
             Err(error) if error.cause == Cause::NoObject => {
                 return Err(Error::Missing(format!("{object} is missing")));
@@ -130,7 +135,11 @@ impl Archive {
             ));
         }
 
-        self.keys.decode(&stored, object.chain.key.is_some()).map(Bytes::from).map_err(|unopened| {
+        Ok(stored)
+    }
+
+    fn decode(&self, object: &Object, stored: Bytes) -> Result<Bytes, Error> {
+        self.keys.decode(stored, object.chain.key.is_some()).map(Bytes::from).map_err(|unopened| {
             match unopened {
                 Unopened::NoKey => Error::NoKey { object: object.to_string() },
                 Unopened::WrongKey => Error::WrongKey { object: object.to_string() },
@@ -143,31 +152,50 @@ impl Archive {
         Payload::decode(self.read(object)?).map_err(|reason| damaged(object, reason))
     }
 
-    /// Passes the content of each object to `consume`, in order, until it breaks. Reads ahead meanwhile.
+    /// Passes the content of each object to `consume`, in order, until it breaks. Meanwhile, another thread decodes the next.
     pub fn read_each(
         &self,
         objects: &[Object],
         mut consume: impl FnMut(&Object, Bytes) -> Result<ControlFlow<()>, Error>,
     ) -> Result<(), Error> {
         thread::scope(|scope| {
-            // The readers take the objects round-robin, so receiving in the same order needs no sorting. A channel
-            // without capacity limits each reader to one object in memory.
-            let start = |first: usize| {
-                let (sender, receiver) = mpsc::sync_channel(0);
-                let mut share = objects[first..].iter().step_by(READERS);
-                scope.spawn(move || share.all(|object| sender.send(self.read(object)).is_ok()));
-                receiver
-            };
-            let readers: Vec<_> = (0..READERS.min(objects.len())).map(start).collect();
+            let (sender, contents) = mpsc::sync_channel(0);
+            scope.spawn(move || self.read_ahead(objects, |content| sender.send(content).is_ok()));
 
-            for (object, reader) in objects.iter().zip(readers.iter().cycle()) {
-                if consume(object, reader.recv().expect("a reader sends each of its objects")?)?.is_break() {
+            for object in objects {
+                if consume(object, contents.recv().expect("each object is sent")?)?.is_break() {
                     break;
                 }
             }
             Ok(())
         })
     }
+
+    /// Passes on the objects' contents for as long as `send` returns true. The objects that are fetched ahead take at most
+    /// the bytes of a member's batch. Only one is decoded at a time, because its name does not tell how large it then is.
+    fn read_ahead(&self, objects: &[Object], send: impl Fn(Result<Bytes, Error>) -> bool) {
+        let bytes_max = Sizes::of_host().batch as u64;
+        thread::scope(|scope| {
+            let mut fetches = VecDeque::new();
+            for (at, object) in objects.iter().enumerate() {
+                while let Some(ahead) = objects.get(at..=at + fetches.len())
+                    && (fetches.is_empty() || ahead.len() <= FETCHES_MAX && stored_bytes(ahead) <= bytes_max)
+                {
+                    fetches.push_back(scope.spawn(|| self.fetch(&ahead[ahead.len() - 1])));
+                }
+
+                let fetch = fetches.pop_front().expect("the next object is always fetched");
+                let stored = fetch.join().unwrap_or_else(|panic| resume_unwind(panic));
+                if !send(stored.and_then(|stored| self.decode(object, stored))) {
+                    break;
+                }
+            }
+        });
+    }
+}
+
+pub fn stored_bytes(objects: &[Object]) -> u64 {
+    objects.iter().map(|object| object.stored_bytes).sum()
 }
 
 pub fn damaged(object: &Object, reason: impl Into<String>) -> Error {

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use terminal::Progress;
 
 use crate::{
-    archive::{Archive, damaged},
+    archive::{Archive, damaged, stored_bytes},
     catalog::{LogBranch, Target},
     error::Error,
     format::{
@@ -225,8 +225,4 @@ impl Comparisons {
         }
         Ok(())
     }
-}
-
-fn stored_bytes(objects: &[Object]) -> u64 {
-    objects.iter().map(|object| object.stored_bytes).sum()
 }

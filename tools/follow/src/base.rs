@@ -17,7 +17,7 @@ use units::{Index, Term};
 use crate::{Error, Log, Member, Position, Probe, Scratch, Tail, held::Held};
 
 /// A snapshot is a database, followed by its SHA-256 of this many bytes.
-pub const CHECKSUM_BYTES: u64 = 32;
+pub const CHECKSUM_BYTES: u64 = utl::checksum::BYTES;
 /// The log is looked at again after this many bytes of the snapshot.
 const KEEP_UP_BYTES: u64 = 4 << 20;
 /// Bytes of pages cached while a few rows are read.

@@ -5,6 +5,7 @@
 //! files, locks them, or proposes an entry.
 
 mod base;
+mod commits;
 mod error;
 mod event_loop;
 pub mod flags;
@@ -14,9 +15,11 @@ mod member;
 mod remote;
 mod replica;
 mod scratch;
+pub mod snapshot;
 mod tail;
 
 pub use ::member::committed::Position;
+pub use ::member::restart::recover::Remains;
 pub use base::{Base, CHECKSUM_BYTES};
 pub use error::{Error, Lost};
 pub use event_loop::event_loop;
@@ -24,7 +27,7 @@ pub use interrupt::{Interrupt, run_blocking};
 pub use member::{Hash, Member, Probe, Sink, Witness};
 pub use messages::log::EntryId;
 pub use remote::Remote;
-pub use replica::{Kind, Replica};
+pub use replica::{Kind, Replica, working_copy_options};
 pub use scratch::Scratch;
 pub use state::ApplyChecks;
 pub use tail::{Log, LogEnd, Tail};

@@ -1,23 +1,25 @@
 //! Quorate's state machine on a private copy of a database, without raft, a clock or a quota.
 
-use std::{fs::File, io, os::unix::fs::FileExt as _, path::Path, sync::Arc};
+use std::{io, os::unix::fs::FileExt as _, sync::Arc};
 
 use backend::Committer;
 use disk::RealDisk;
+use member::restart::recover::{self, Remains};
 use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
-use state::{ApplyChecks, Context, Effect, Options, Reply, State, Unreadable};
+use startup::memory::Sizes;
+use state::{ApplyChecks, Context, Effect, Reply, State, Unreadable};
 use terminal::Progress;
 use units::Index;
 
-use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
+use crate::{CHECKSUM_BYTES, Error, Hash, Scratch, commits::Commits, snapshot};
 
-/// The open batch is committed at this many changes, or at this many bytes of entries.
+/// The open batch is committed at this many changes, or when its entries have the bytes of a member's batch.
 const BATCH_CHANGES: usize = 50_000;
-const BATCH_BYTES: usize = 16 << 20;
-/// A database's size is a multiple of this, so a checksum after it shows in the file's size.
-const SECTOR_BYTES: u64 = 512;
+/// A compaction takes effect at once, but its rows are deleted only after the database has grown by a quarter, and by this many
+/// bytes. Each pass walks the whole index, and does the work of all compactions before it.
+const GROWTH_BYTES_MIN: u64 = 32 << 20;
 /// Bytes read at a time for the checksum.
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -26,9 +28,12 @@ pub type Kind = &'static str;
 
 pub struct Replica {
     scratch: Scratch,
-    committer: Committer,
+    commits: Commits,
     state: State,
     batch_bytes: usize,
+    batch_bytes_max: usize,
+    /// The bytes of the entries since rows were last deleted.
+    grown_bytes: u64,
 }
 
 impl Replica {
@@ -42,44 +47,18 @@ impl Replica {
         Replica::open_database(scratch)
     }
 
-    /// Opens a copy of a snapshot, or of a stopped member's database, which has no checksum.
-    pub fn open_file(path: &Path, mut scratch: Scratch) -> Result<Replica, Error> {
-        let unusable = |reason: String| Error::File { path: path.into(), reason };
-        let unreadable = |error| unusable(notation::os_error(&error));
-
-        let file = File::open(path).map_err(unreadable)?;
-        let length = file.metadata().map_err(unreadable)?.len();
-        let bytes = length - length % SECTOR_BYTES;
-        if bytes == 0 || ![0, CHECKSUM_BYTES].contains(&(length - bytes)) {
-            return Err(unusable("it is truncated, compressed, or not a snapshot".into()));
-        }
-
-        scratch.limit_space(bytes)?;
-        let mut hash = Sha256::new();
-        let mut buffer = vec![0; CHUNK_BYTES as usize];
-        for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
-            let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];
-            file.read_exact_at(chunk, offset).map_err(unreadable)?;
-            hash.update(&chunk);
-            scratch.append(chunk)?;
-        }
-
-        let checksum = &mut buffer[..(length - bytes) as usize];
-        file.read_exact_at(checksum, bytes).map_err(unreadable)?;
-        // A database file has no checksum, and the empty prefix always matches.
-        if !hash.finalize().starts_with(checksum) {
-            return Err(unusable("its checksum is wrong; `quorate salvage` reads what is intact".into()));
-        }
-
-        let (committer, state) = load(&scratch).map_err(|error| unusable(error.to_string()))?;
-        Ok(Replica { scratch, committer, state, batch_bytes: 0 })
-    }
-
     /// Opens a database that ends without a checksum.
     pub fn open_database(scratch: Scratch) -> Result<Replica, Error> {
         match load(&scratch) {
-            Ok((committer, state)) => Ok(Replica { scratch, committer, state, batch_bytes: 0 }),
-            Err(source) => Err(Error::Replay { dir: scratch.dir.clone(), source }),
+            Ok((commits, state)) => Ok(Replica {
+                scratch,
+                commits,
+                state,
+                batch_bytes: 0,
+                batch_bytes_max: Sizes::of_host().batch,
+                grown_bytes: 0,
+            }),
+            Err(source) => Err(failed(&scratch, source)),
         }
     }
 
@@ -112,10 +91,9 @@ impl Replica {
             })?;
 
         self.batch_bytes += entry.data().len();
-        if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
-            self.commit().map_err(|error| self.failed(error))?;
-            // For the sake of a member on the same disk; see `Scratch`.
-            self.scratch.file.sync_data().map_err(|error| self.scratch.failed(error))?;
+        if self.batch_bytes >= self.batch_bytes_max || self.state.buffer_pending() >= BATCH_CHANGES {
+            self.batch_bytes = 0;
+            self.commits.start(&mut self.state).map_err(|error| self.failed(error.into()))?;
             self.scratch.check_growth()?;
         }
         Ok(kind)
@@ -135,11 +113,8 @@ impl Replica {
 
     /// Computes `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
     pub fn hash(&mut self, revision: i64) -> Result<Option<Hash>, Error> {
-        // 0 avoids the hash that a compaction at the current revision has stored.
-        let is_compacted = revision == self.revision() && revision == self.compact_revision();
-        let found = match self.state.hash_kv(if is_compacted { 0 } else { revision }) {
+        let found = match self.state.hash_kv(revision) {
             Err(_) => return Ok(None),
-            Ok(HashJob::Done(found)) if found.hash_revision != revision => return Ok(None),
             Ok(HashJob::Done(found)) => found,
             Ok(HashJob::Work(work)) => {
                 work.run().map_err(|error| self.failed(state::Error::from_mvcc(error)))?
@@ -164,34 +139,35 @@ impl Replica {
         self.finish(Some(label))
     }
 
-    /// Like [`Replica::into_snapshot`], without the checksum at the end.
-    pub fn into_database(mut self) -> Result<Scratch, Error> {
-        self.settle()?;
-        Ok(self.scratch)
+    /// Turns the replica into a source of a restore, with the index that it has. The working copy must outlive that.
+    pub fn into_remains(self) -> Result<(Remains, Scratch), Error> {
+        let (scratch, committer, state) = self.settle()?;
+        Ok((Remains::of_database(committer.into_verified(), state), scratch))
     }
 
-    fn settle(&mut self) -> Result<(), Error> {
+    fn settle(self) -> Result<(Scratch, Committer, State), Error> {
+        let Replica { scratch, mut commits, mut state, .. } = self;
+        compact(&mut state, &mut commits).map_err(|error| failed(&scratch, error))?;
         // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
-        if let Some(target) = self.state.storage_target() {
-            let _left_to_the_member = self.state.migrate_storage(target, None);
+        if let Some(target) = state.storage_target() {
+            let _left_to_the_member = state.migrate_storage(target, None);
         }
-        self.commit().map_err(|error| self.failed(error))
+        let committer = commits.finish(&mut state).map_err(|error| failed(&scratch, error.into()))?;
+        Ok((scratch, committer, state))
     }
 
-    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
-        self.settle()?;
+    fn finish(self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
+        let (scratch, mut committer, _) = self.settle()?;
 
-        let mut buffer = backend::Buffer::new(self.committer.reader());
+        let mut buffer = backend::Buffer::new(committer.reader());
         if let Some(label) = label {
-            buffer.put(backend::Bucket::Meta, member::restart::recover::LABEL_KEY.into(), label.into());
+            buffer.put(backend::Bucket::Meta, recover::LABEL_KEY.into(), label.into());
         }
         if let Some(batch) = buffer.seal() {
-            self.committer.commit(&batch).map_err(|error| self.failed(error.into()))?;
+            committer.commit(&batch).map_err(|error| failed(&scratch, error.into()))?;
         }
 
-        let bytes = self.committer.reader().size();
-        let Replica { scratch, .. } = self;
-        append_checksum(&scratch, bytes).map_err(|error| scratch.failed(error))?;
+        append_checksum(&scratch, committer.reader().size()).map_err(|error| scratch.failed(error))?;
         Ok(scratch)
     }
 
@@ -207,8 +183,12 @@ impl Replica {
         if let Ok(Reply::Deferred(ranges)) = &applied.result {
             self.state.discard_deferred(ranges);
         }
-        if matches!(applied.effect, Some(Effect::Compaction { .. })) {
-            compact(&mut self.state, &mut self.committer)?;
+        self.grown_bytes += entry.data().len() as u64;
+        if matches!(applied.effect, Some(Effect::Compaction { .. }))
+            && self.grown_bytes >= GROWTH_BYTES_MIN.max(self.state.read_tx().size_in_use() / 4)
+        {
+            self.grown_bytes = 0;
+            compact(&mut self.state, &mut self.commits)?;
         }
 
         Ok(match applied.op {
@@ -218,50 +198,54 @@ impl Replica {
         })
     }
 
-    fn commit(&mut self) -> Result<(), state::Error> {
-        self.batch_bytes = 0;
-        commit(&mut self.state, &mut self.committer)
-    }
-
     fn failed(&self, source: state::Error) -> Error {
-        Error::Replay { dir: self.scratch.dir.clone(), source }
+        failed(&self.scratch, source)
     }
 }
 
-fn load(scratch: &Scratch) -> Result<(Committer, State), state::Error> {
-    let file = bolt::Options { no_sync: true, ..bolt::Options::default() };
-    let mut rows = Indexer::new(None);
-    let mut committer =
-        Committer::open_reading(Arc::new(RealDisk), &scratch.path(), file, &mut |key, row| {
-            rows.add(key, row)
-        })?;
-
-    // Any `replay_from` but 0 keeps the member rows of etcd 3.5. The limit on learners is the members' own affair.
-    let options = Options { replay_from: Index(1), learners_max: usize::MAX, ..Options::default() };
-    let mut state = State::open_with(committer.reader(), rows, options)?;
-    compact(&mut state, &mut committer)?;
-    Ok((committer, state))
+fn failed(scratch: &Scratch, source: state::Error) -> Error {
+    Error::Replay { dir: scratch.dir.clone(), source }
 }
 
-fn commit(state: &mut State, committer: &mut Committer) -> Result<(), state::Error> {
-    if let Some(batch) = state.seal() {
-        state.committed(committer.commit(&batch)?);
+/// The options for a database in a [`Scratch`], which serves no lists, and which no restart reads.
+pub fn working_copy_options() -> bolt::Options {
+    bolt::Options {
+        no_sync: true,
+        cache_bytes: Sizes::of_host().cache,
+        places_bytes: 0,
+        ..bolt::Options::default()
     }
-    Ok(())
+}
+
+fn load(scratch: &Scratch) -> Result<(Commits, State), state::Error> {
+    let file = scratch.file.try_clone().map_err(backend::Error::from)?;
+    let mut progress = Progress::bytes("reading the database", file.metadata().map_or(0, |file| file.len()));
+    let mut rows = Indexer::new(Some(snapshot::spawn));
+    let add = &mut |key: &[u8], row: &[u8]| {
+        rows.add(key, row);
+        progress.add((key.len() + row.len()) as u64);
+    };
+    let committer =
+        Committer::open_reading(Arc::new(RealDisk), &scratch.path(), working_copy_options(), add)?;
+
+    // No member compares the hashes of these compactions.
+    let options = state::Options { compaction_hashed_bytes_max: 0, ..recover::offline_options() };
+    let state = State::open_with(committer.reader(), rows, options)?;
+    Ok((Commits::new(committer, file), state))
 }
 
 /// Finishes the queued compactions.
-fn compact(state: &mut State, committer: &mut Committer) -> Result<(), state::Error> {
+fn compact(state: &mut State, commits: &mut Commits) -> Result<(), state::Error> {
     loop {
         match state.compaction_step() {
             CompactionStep::Idle => return Ok(()),
-            CompactionStep::NeedsCommit => commit(state, committer)?,
+            CompactionStep::NeedsCommit => _ = commits.flush(state)?,
             CompactionStep::Read => {
                 if let Some(read) = state.compaction_read() {
                     state.compaction_walked(read.run().map_err(state::Error::from_mvcc)?);
                 }
                 if state.buffer_pending() >= BATCH_CHANGES {
-                    commit(state, committer)?;
+                    commits.start(state)?;
                 }
             }
             CompactionStep::Again | CompactionStep::Pause | CompactionStep::Finished { .. } => {}

@@ -1,10 +1,12 @@
 //! `tools dump-logs`: prints the entries of a WAL in the format of `etcd-dump-logs`.
 //!
-//! The WAL is opened read-only, so a server may be writing to it. Except with `--raw`, all entries from the start index
-//! on are held in memory.
+//! The WAL is opened read-only, so a server may be writing to it. Except with `--raw`, it is read twice: to find out
+//! which entries a later leader has replaced, and to print the others.
 
 use std::fmt::Write as _;
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::ops::Range;
+use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use bytes::Bytes;
@@ -13,7 +15,7 @@ use disk::RealDisk;
 use notation::hex;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, HardState};
 use proto::{Message as _, etcdserverpb::InternalRaftRequest, etcdserverpb::Metadata};
-use units::Index;
+use units::{Index, Term};
 use wal::{Record, Wal, visit_records};
 
 use crate::table::Invocation;
@@ -39,20 +41,17 @@ pub fn run(run: &Invocation) -> Outcome {
         None => print_last_snapshot(&wal_dir)?,
     };
 
-    let mut log = Log::default();
+    let mut log = Log::new(after, Index(run.flags.uint("end-index")));
     visit_records(&RealDisk, &wal_dir, |record| {
-        log.replay(record, after);
+        log.replay(record);
         Ok::<(), wal::Error>(())
     })
     .map_err(|error| Failure::new(exit::ERROR, format!("Failed reading WAL: {error}")))?;
-
-    let end = Index(run.flags.uint("end-index"));
-    log.entries.retain(|entry| entry.raft_index() < end);
-    log.show(run)
+    log.show(run, &wal_dir)
 }
 
 /// Prints the last snapshot recorded in the WAL, and returns its index.
-fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<Index, Failure> {
+fn print_last_snapshot(wal_dir: &Path) -> Result<Index, Failure> {
     let snapshots = Wal::valid_snapshots(&RealDisk, wal_dir).map_err(exit::with(exit::ERROR))?;
     let last = snapshots.last().cloned().unwrap_or_default();
     let term = last.raft_term();
@@ -67,32 +66,73 @@ fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<Index, Failure> {
     Ok(index)
 }
 
-/// The result of replaying the WAL's records.
-#[derive(Default)]
+/// The result of replaying the WAL's records, without the entries' data.
 struct Log {
     metadata: Metadata,
     state: HardState,
-    entries: Vec<Entry>,
+    /// The indexes that are asked for.
+    wanted: Range<Index>,
+    /// The wanted entries, in runs of one term. An entry's term and index identify it.
+    runs: Vec<(Term, Range<Index>)>,
 }
 
 impl Log {
-    fn replay(&mut self, record: Record, after: Index) {
+    fn new(after: Index, end: Index) -> Log {
+        Log {
+            metadata: Metadata::default(),
+            state: HardState::default(),
+            wanted: Index(after.0.saturating_add(1))..end,
+            runs: Vec::new(),
+        }
+    }
+
+    fn replay(&mut self, record: Record) {
         match record {
             Record::Metadata(metadata) => self.metadata = metadata,
             Record::State(state) => self.state = state,
-            Record::Entry(entry) => {
-                // An entry replaces all earlier entries with the same or a higher index.
-                let kept = self.entries.partition_point(|known| known.raft_index() < entry.raft_index());
-                self.entries.truncate(kept);
-                if entry.raft_index() > after {
-                    self.entries.push(entry);
-                }
-            }
+            Record::Entry(entry) => self.add(entry.raft_term(), entry.raft_index()),
             Record::Crc(_) | Record::Snapshot(_) => {}
         }
     }
 
-    fn show(&self, run: &Invocation) -> Outcome {
+    fn add(&mut self, term: Term, index: Index) {
+        // An entry replaces all earlier entries with the same or a higher index.
+        self.runs.truncate(self.runs.partition_point(|(_, run)| run.start < index));
+        if let Some((_, run)) = self.runs.last_mut() {
+            run.end = run.end.min(index);
+        }
+
+        match self.runs.last_mut() {
+            _ if !self.wanted.contains(&index) => {}
+            Some((last, run)) if *last == term && run.end == index => run.end = index + 1,
+            _ => self.runs.push((term, index..index + 1)),
+        }
+    }
+
+    /// Reads the WAL again, and calls `visit` with each entry of the runs.
+    fn each_entry(&self, wal_dir: &Path, mut visit: impl FnMut(&Entry) -> Outcome) -> Outcome {
+        let mut left = self
+            .runs
+            .iter()
+            .flat_map(|(term, run)| run.start.through(run.end - 1).map(|index| (*term, index)))
+            .peekable();
+        visit_records(&RealDisk, wal_dir, |record| match record {
+            Record::Entry(entry) if left.next_if_eq(&(entry.raft_term(), entry.raft_index())).is_some() => {
+                visit(&entry).map_err(DumpError)
+            }
+            _ => Ok(()),
+        })
+        .map_err(|DumpError(failure)| failure)?;
+
+        match left.next() {
+            Some((_, index)) => {
+                Err(Failure::new(exit::ERROR, format!("the member has just purged entry {index}; try again")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn show(&self, run: &Invocation, wal_dir: &Path) -> Outcome {
         let id = hex(self.metadata.member_id());
         let cluster = hex(self.metadata.cluster_id());
         let term = self.state.raft_term();
@@ -100,10 +140,10 @@ impl Log {
         let vote = hex(self.state.voted_for());
         write_line(&format!(
             "WAL metadata:\nnodeID={id} clusterID={cluster} term={term} commitIndex={commit} vote={vote}\nWAL entries: {}",
-            self.entries.len()
+            self.runs.iter().map(|(_, run)| run.end - run.start).sum::<u64>()
         ))?;
-        if let Some(last) = self.entries.last() {
-            write_line(&format!("lastIndex={}", last.raft_index()))?;
+        if let Some((_, last)) = self.runs.last() {
+            write_line(&format!("lastIndex={}", last.end - 1))?;
         }
 
         let mut decoder = match run.flags.string("stream-decoder") {
@@ -120,9 +160,10 @@ impl Log {
         let types = run.flags.string("entry-type");
         let schema = Schema::new();
         let mut count = 0;
-        for entry in
-            self.entries.iter().filter(|entry| notation::items(types).any(|kind| matches_type(entry, kind)))
-        {
+        self.each_entry(wal_dir, |entry| {
+            if !notation::items(types).any(|kind| matches_type(entry, kind)) {
+                return Ok(());
+            }
             count += 1;
             let mut line =
                 format!("{:4}\t{:10}\t{}", entry.raft_term(), entry.raft_index(), data(entry, &schema));
@@ -133,8 +174,8 @@ impl Log {
                     .map_err(exit::with(exit::ERROR))?;
                 line.push_str(&columns);
             }
-            write_line(&line)?;
-        }
+            write_line(&line)
+        })?;
 
         if let Some(decoder) = decoder {
             decoder.end().map_err(exit::with(exit::ERROR))?;
@@ -235,7 +276,7 @@ impl Decoder {
 }
 
 /// Prints the records from index `first` on in file order, including entries that were later replaced.
-fn raw(wal_dir: &std::path::Path, first: Index) -> Outcome {
+fn raw(wal_dir: &Path, first: Index) -> Outcome {
     visit_records(&RealDisk, wal_dir, |record| match record {
         Record::Crc(crc) => line(format!("CRC: {crc}")),
         Record::Metadata(metadata) => {
@@ -268,7 +309,7 @@ fn raw(wal_dir: &std::path::Path, first: Index) -> Outcome {
     write_line("EOF: All entries were processed.")
 }
 
-/// A read or write error that ends a raw dump.
+/// A read or write error that ends a dump.
 struct DumpError(Failure);
 
 impl From<wal::Error> for DumpError {
@@ -295,4 +336,23 @@ fn escape(bytes: &Bytes) -> String {
         }
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_entry_replaces_those_from_its_index_on() {
+        let runs = |entries: &[(u64, u64)]| {
+            let mut log = Log::new(Index(2), Index(8));
+            entries.iter().for_each(|(term, index)| log.add(Term(*term), Index(*index)));
+            Vec::from_iter(log.runs.into_iter().map(|(term, run)| (term.0, run.start.0..run.end.0)))
+        };
+        assert_eq!(
+            runs(&[(1, 2), (1, 3), (1, 4), (1, 5), (2, 4), (2, 7), (2, 8)]),
+            [(1, 3..4), (2, 4..5), (2, 7..8)]
+        );
+        assert_eq!(runs(&[(1, 3), (2, 4), (3, 2)]), []);
+    }
 }

@@ -14,9 +14,10 @@ use tokio::time::{Instant, timeout};
 
 use crate::{cluster::Cluster, error::Error};
 
-/// The pause between progress requests. Go etcd serves watchers that catch up every 100 ms.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A watch may be silent for this long, or for the time limit of a call. A member reads the history of all keys for it.
+/// The pause between progress requests doubles within these bounds. Go etcd serves watchers that catch up every 100 ms.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(2);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(50);
+/// A watch may be silent for this long, or for the time limit of a call. A member may read the history of all keys for it.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The first version of Go etcd whose progress notifications cannot overtake events.
 const ORDERED_PROGRESS: [u64; 3] = [3, 5, 13];
@@ -74,7 +75,7 @@ impl Events<'_> {
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| client::Error::DeadlineExceeded)??;
 
-        let pause = if self.end == End::UnorderedProgress { UNORDERED_PAUSE } else { POLL_INTERVAL };
+        let mut pause = if self.end == End::UnorderedProgress { UNORDERED_PAUSE } else { POLL_PAUSE_MIN };
         let mut heard = Instant::now();
         let mut is_created = false;
         loop {
@@ -86,6 +87,7 @@ impl Events<'_> {
                     let progress = request(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                     sender.send(progress);
                 }
+                pause = pause.max((pause * 2).min(POLL_PAUSE_MAX));
                 continue;
             };
 

@@ -1,5 +1,6 @@
 //! Searches keys for a word. A member has no index for that, so the keys are read in pages, with a rest after each.
 
+use memchr::memmem::Finder;
 use proto::keys::KeyRange;
 use proto::mvccpb::KeyValue;
 use serde::Serialize;
@@ -54,23 +55,32 @@ enum Verdict {
     Encrypted,
 }
 
-impl Search<'_> {
-    fn is_in(&self, text: &[u8]) -> bool {
-        self.word.is_empty() || text.windows(self.word.len()).any(|part| part.eq_ignore_ascii_case(self.word))
+/// Finds a word, whatever the case of its ASCII letters.
+struct Word(Finder<'static>);
+
+impl Word {
+    fn new(word: &[u8]) -> Word {
+        Word(Finder::new(&word.to_ascii_lowercase()).into_owned())
     }
 
+    fn is_in(&self, text: &[u8]) -> bool {
+        self.0.find(&text.to_ascii_lowercase()).is_some()
+    }
+}
+
+impl Search<'_> {
     /// A Secret is skipped whether or not its hidden part has the word, so that a count confirms no guess of a password.
-    fn examine(&self, row: &KeyValue) -> Verdict {
-        if self.is_in(&row.key) {
+    fn examine(&self, word: &Word, row: &KeyValue) -> Verdict {
+        if word.is_in(&row.key) {
             return Verdict::Found;
         }
         let Some(reveal) = self.values else { return Verdict::Absent };
 
         let plain = kube::unframe(&row.value).unwrap_or(row.value[..].into());
-        let is_in_value = self.is_in(&plain);
+        let is_in_value = word.is_in(&plain);
         match kube::may_be_concealed(&row.key, &plain).then(|| Value::stored(row, reveal)) {
             Some(Value::Encrypted { .. }) => Verdict::Encrypted,
-            Some(Value::Kubernetes { yaml, .. }) if is_in_value && self.is_in(yaml.as_bytes()) => {
+            Some(Value::Kubernetes { yaml, .. }) if is_in_value && word.is_in(yaml.as_bytes()) => {
                 Verdict::Found
             }
             Some(value) if value.is_hidden() => Verdict::Secret,
@@ -95,6 +105,7 @@ pub async fn find(
         pages.skip(&KeyRange::one(key.to_vec()));
     }
 
+    let word = Word::new(search.word);
     let mut found = Found::default();
     let mut bytes = 0;
     loop {
@@ -106,7 +117,7 @@ pub async fn find(
 
         for row in &page {
             found.searched_keys += 1;
-            match search.examine(row) {
+            match search.examine(&word, row) {
                 Verdict::Found => {
                     bytes += row.key.len();
                     found.keys.push(Raw(row.key.to_vec()));

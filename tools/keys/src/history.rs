@@ -84,7 +84,7 @@ struct Newest {
     life: Life,
 }
 
-/// Returns the changes of `key`. The member reads the history of all keys for that. The progress is in changes.
+/// Returns the changes of `key`. Go etcd reads the history of all keys for that. The progress is in changes.
 ///
 /// # Errors
 /// A call fails.

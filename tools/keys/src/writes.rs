@@ -101,7 +101,7 @@ impl Writes {
     }
 }
 
-/// The member reads the history of all keys for this, and sends the values. The progress is in changes.
+/// The member sends the values too. Go etcd reads the history of all keys for this. The progress is in changes.
 ///
 /// # Errors
 /// A call fails.

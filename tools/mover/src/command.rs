@@ -27,7 +27,7 @@ use crate::{
 
 pub static COMMAND: Command<()> = Command {
     long: "Copies the keys of a prefix to another cluster while its clients run, and then switches: the source stops serving the\n\
-           prefix, and the target begins to. The clients then need the target's endpoints, but no restart.\n\
+           prefix, and the target begins to. The clients then need the target's endpoints.\n\
            If the command is interrupted, run it again, or add --abort. Later, --finish deletes the source's keys.\n\
            The connection flags are those of the source. The command needs the role root in both clusters.\n",
     example: "  quorate move /tenants/shop/ --to https://b1:2379,https://b2:2379 --dest-secret-file b.secret\n  \

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cobra::exit::{self, Failure, Outcome, write_line};
-use follow::{Replica, Scratch};
+use follow::Scratch;
 use notation::os_error;
 use terminal::argument;
 
@@ -27,8 +27,8 @@ pub fn run(output: &str) -> Outcome {
         input.consume(length);
     }
 
-    let revision = match Replica::open_file(&received.path(), Scratch::new(dir).map_err(failed)?) {
-        Ok(replica) => replica.revision(),
+    let revision = match follow::snapshot::read(&received.path(), |remains| Ok(remains.state.revision())) {
+        Ok(revision) => revision,
         Err(follow::Error::File { reason, .. }) => {
             return Err(failed(format!("the standard input is not an intact snapshot: {reason}")));
         }

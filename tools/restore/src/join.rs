@@ -244,8 +244,10 @@ impl<'a> Cluster<'a> {
         let mut remains = snapshot.remains.expect("it is a file");
         remains.survivor.cluster_id = cluster_id;
         remains.survivor.member_id = id;
-        host.replace_data(move |disk, layout| recover::prepare_joined(disk, layout, &remains))
-            .inspect_err(unfinished)?;
+        host.replace_data(move |disk, layout, on_progress| {
+            recover::prepare_joined(disk, layout, remains, on_progress)
+        })
+        .inspect_err(unfinished)?;
         Ok(id)
     }
 
@@ -283,7 +285,8 @@ impl<'a> Cluster<'a> {
         let dir = self.options.read.work_dir.check()?;
         let copy = Scratch::new(&dir).map_err(refused)?;
         Handle::current().block_on(self.download(&copy))?;
-        let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
+        let mut source = stored::file(&copy.path().display().to_string())?;
+        source.copy = Some(copy);
 
         match source.data.take() {
             Some(data) if data.facts.last.term > Term::ZERO => {

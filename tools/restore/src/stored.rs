@@ -9,9 +9,7 @@ use cobra::{
     complain,
     exit::{Failure, bad_args},
 };
-use disk::RealDisk;
-use follow::{Interrupt, Replica, Scratch};
-use member::restart::recover;
+use follow::Interrupt;
 use notation::os_error;
 use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, line};
@@ -53,7 +51,7 @@ pub fn read_all(host: &Host, options: &Options<'_>, interrupt: &Interrupt) -> Re
     for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
         complain!("Reading {} ...", argument(name));
         sources.push(match kind {
-            Kind::File => file(name, &options.read.work_dir.check()?)?,
+            Kind::File => file(name)?,
             Kind::Backup => store(name, &options.read, interrupt)?,
             _ => Source::directory(&Directory { data: name.clone(), wal: None }, kind)?,
         });
@@ -61,7 +59,7 @@ pub fn read_all(host: &Host, options: &Options<'_>, interrupt: &Interrupt) -> Re
     Ok(sources)
 }
 
-pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
+pub fn file(name: &str) -> Result<Source, Failure> {
     let shown = argument(name);
     let file = fs::File::open(name).map_err(|error| refused(format!("{shown}: {}", os_error(&error))))?;
     if flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK) {
@@ -69,8 +67,8 @@ pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
     }
 
     let mut source = Source::new(name, Kind::File);
-    match Replica::open_file(name.as_ref(), Scratch::new(work_dir).map_err(refused)?) {
-        Ok(replica) => load_replica(&mut source, replica, 0)?,
+    match follow::snapshot::read(name.as_ref(), Data::of_files) {
+        Ok(data) => source.data = Some(data),
         Err(follow::Error::File { reason, .. }) => {
             let mut head = [0; 4];
             let _too_short = file.read_exact_at(&mut head, 0);
@@ -115,17 +113,11 @@ fn store(url: &str, options: &ReadOptions, interrupt: &Interrupt) -> Result<Sour
             has_other_history,
             label,
         });
-        load_replica(&mut source, replayed.replica, replayed.chain.cluster_id)?;
+
+        let (mut remains, copy) = replayed.replica.into_remains().map_err(refused)?;
+        remains.survivor.cluster_id = replayed.chain.cluster_id;
+        source.data = Some(Data::of_files(remains).map_err(refused)?);
+        source.copy = Some(copy);
     }
     Ok(source)
-}
-
-fn load_replica(source: &mut Source, replica: Replica, cluster_id: u64) -> Result<(), Failure> {
-    let copy = replica.into_database().map_err(refused)?;
-    let mut remains = recover::read_file(&RealDisk, &copy.path()).map_err(refused)?;
-    remains.survivor.cluster_id = cluster_id;
-
-    source.data = Some(Data::of_files(remains).map_err(refused)?);
-    source.copy = Some(Box::new(copy));
-    Ok(())
 }

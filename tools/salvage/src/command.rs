@@ -12,7 +12,7 @@ use cobra::{
     spec::{Command, Positional},
 };
 use disk::RealDisk;
-use follow::{Replica, Scratch};
+use follow::{Replica, Scratch, working_copy_options};
 
 use crate::{finds::Finds, rebuild, rows::Rows};
 
@@ -88,10 +88,12 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     }
 
     // Publishing syncs the file.
-    let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
-    let report = Committer::open(Arc::new(RealDisk), &scratch.path(), options)
+    let report = Committer::open(Arc::new(RealDisk), &scratch.path(), working_copy_options())
         .and_then(|mut target| rebuild::write(&pages, &finds, &rows, revision, &mut target))
         .map_err(|error| unwritten(&error))?;
+
+    // The index of the new database needs their memory.
+    drop((finds, rows));
 
     if report.may_open_cluster && !run.flags.bool(WITHOUT_AUTH) {
         return Err(unwritten(&format!(

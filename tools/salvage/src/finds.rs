@@ -64,8 +64,10 @@ pub fn bucket(root: &Page, bucket: Bucket) -> Option<BucketRoot> {
 
 impl Node {
     fn of(page: &Page, written: Option<u64>) -> Option<Node> {
-        let keys: Vec<RowKey> =
-            (0..page.count()).map(|index| RowKey::decode(page.key(index))).collect::<Option<_>>()?;
+        let mut keys = Vec::with_capacity(page.count());
+        for index in 0..page.count() {
+            keys.push(RowKey::decode(page.key(index))?);
+        }
         if !page.is_leaf() {
             return Some(Node {
                 written,

@@ -1,7 +1,7 @@
 //! Writes a new database with the last version of each key. It has no history, so that no watcher can miss a lost event.
 //! Members and alarms are left out: the result founds a new cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use backend::{Bucket, Buffer, Committer, meta, row_key::RowKey};
 use bolt::{
@@ -10,6 +10,7 @@ use bolt::{
 };
 use bytes::Bytes;
 use mvcc::KeyValueRef;
+use startup::memory::Sizes;
 
 use crate::{
     finds::{Finds, rows_in, value},
@@ -18,8 +19,6 @@ use crate::{
     tables::{self, Condition},
 };
 
-/// Bytes of rows in one commit, which are held in memory.
-const BATCH_BYTES: usize = 16 << 20;
 /// The row of the bucket `auth` that says whether authentication is enabled.
 const AUTH_ENABLED: &[u8] = b"authEnabled";
 
@@ -43,14 +42,16 @@ pub fn write(
         finds.roots.first().is_some_and(|root| root.compactions.scheduled > root.compactions.finished);
     let mut reader = RowReader { pages, finds, leaf: None };
     let mut bytes = 0;
-    let live = live_rows(rows, revision, &mut reader)?;
-    for row in live.iter().copied() {
-        let place = rows.places[&row];
-        let value = reader.read(row, place)?;
+    let bytes_max = Sizes::of_host().batch;
+    let places = &rows.places[..rows.places.partition_point(|place| place.row.main <= revision)];
+    let is_live = find_live(places, &mut reader)?;
+    for (place, _) in places.iter().zip(&is_live).filter(|(_, is_live)| **is_live) {
+        let row = place.row;
+        let value = reader.read(*place)?;
         let kv = KeyValueRef::decode(&value)?;
 
         report.keys += 1;
-        report.unchecked_keys += u64::from(finds.nodes[&place.page].written.is_none());
+        report.unchecked_keys += u64::from(finds.nodes[&place.page.into()].written.is_none());
         let may_be_compacted = rows.compacted.is_none_or(|compacted| row.main < compacted);
         if may_be_compacted && (!place.is_attached || is_compacting) {
             report.maybe_deleted.push(kv.key.to_vec());
@@ -61,16 +62,15 @@ pub fn write(
 
         bytes += value.len();
         buffer.put_row(row, Bytes::copy_from_slice(&value));
-        if bytes >= BATCH_BYTES {
+        if bytes >= bytes_max || buffer.pending() >= backend::BATCH_CHANGES_MAX {
             commit(&mut buffer, target)?;
             bytes = 0;
         }
     }
 
     // A restore takes the revision from the last row, so a deletion at the end stays.
-    let last = rows.places.iter().rfind(|(row, _)| row.main <= revision);
-    if let Some((row, place)) = last.filter(|(row, _)| live.last() != Some(row)) {
-        buffer.put_row(*row, reader.read(*row, *place)?);
+    if let (Some(last), Some(false)) = (places.last(), is_live.last()) {
+        buffer.put_row(last.row, reader.read(*last)?);
     }
     commit(&mut buffer, target)?;
     Ok(report)
@@ -126,22 +126,16 @@ fn copy_tables(
     Ok(leases.rows)
 }
 
-/// The last row of each key that exists at `revision`, in ascending order.
-fn live_rows(rows: &Rows, revision: i64, reader: &mut RowReader<'_>) -> Result<Vec<RowKey>> {
-    let mut live = BTreeMap::new();
-    for (row, place) in rows.places.iter().take_while(|(row, _)| row.main <= revision) {
-        let value = reader.read(*row, *place)?;
+/// Tells for each row whether it is the last of its key, and no deletion.
+fn find_live(places: &[Place], reader: &mut RowReader<'_>) -> Result<Vec<bool>> {
+    let mut seen = HashSet::<Box<[u8]>>::new();
+    let mut is_live = vec![false; places.len()];
+    for (place, is_live) in places.iter().zip(&mut is_live).rev() {
+        let value = reader.read(*place)?;
         let key = KeyValueRef::decode(&value)?.key;
-        if row.tombstone || key.is_empty() {
-            live.remove(key);
-        } else {
-            live.insert(key.to_vec(), *row);
-        }
+        *is_live = seen.insert(key.into()) && !place.row.tombstone && !key.is_empty();
     }
-
-    let mut live: Vec<RowKey> = live.into_values().collect();
-    live.sort_unstable();
-    Ok(live)
+    Ok(is_live)
 }
 
 struct RowReader<'a> {
@@ -152,7 +146,8 @@ struct RowReader<'a> {
 }
 
 impl RowReader<'_> {
-    fn read(&mut self, row: RowKey, Place { page, .. }: Place) -> Result<Bytes> {
+    fn read(&mut self, Place { row, page, .. }: Place) -> Result<Bytes> {
+        let page = u64::from(page);
         if self.leaf.as_ref().is_none_or(|(id, _)| *id != page) {
             self.leaf = self.pages.get(page)?.map(|leaf| (page, rows_in(leaf)));
         }

@@ -42,6 +42,7 @@ pub fn main() -> ExitCode {
         }
     };
 
+    allocator::keep_freed_pages_for(startup::memory::freed_pages_ms());
     // Some tools run for months. Without the thread, they only keep more memory.
     let _ = allocator::release_in_background();
     cobra::finish(run(tool, &tools, &argv));

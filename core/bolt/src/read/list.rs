@@ -11,7 +11,7 @@ use crate::{
     file::{check_number, corrupt},
     flaw::Flaw,
     page::{DEPTH_MAX, Page},
-    places::{Numbering, Place},
+    places::{Listed, Place},
 };
 use bytes::Bytes;
 
@@ -22,8 +22,7 @@ const GUESSED_PAGES_MAX: u64 = 8;
 #[derive(Debug)]
 pub struct ListReader<'a> {
     read_tx: &'a ReadTx,
-    bucket: &'static [u8],
-    numbering: Numbering,
+    listed: Listed,
     caches_leaves: bool,
     /// The leaf that the last lookup in the tree reached. It is searched first, so reading keys in order loads each leaf once.
     last: Option<Page>,
@@ -34,13 +33,11 @@ pub struct ListReader<'a> {
 
 impl ReadTx {
     /// Creates a reader for the many lookups of a range request. All readers of a file share one table of value positions,
-    /// so every call must pass the same `bucket`, and the same `numbering` (the function that maps a key to its number in
-    /// that table).
-    pub fn list_reader(&self, bucket: &'static [u8], numbering: Numbering) -> ListReader<'_> {
+    /// so every call must pass the same `listed`.
+    pub fn list_reader(&self, listed: Listed) -> ListReader<'_> {
         ListReader {
             read_tx: self,
-            bucket,
-            numbering,
+            listed,
             caches_leaves: true,
             last: None,
             buffer: Bytes::new(),
@@ -56,9 +53,10 @@ impl ListReader<'_> {
         self.caches_leaves = self.read_tx.size_in_use() <= self.read_tx.commit.file.cache.bytes_max() as u64;
     }
 
-    /// The length of the value of `key`, if the table of value positions has it. Does no I/O.
-    pub fn known_len(&self, key: &[u8]) -> Option<usize> {
-        self.place(key).map(|place| place.len)
+    /// The place of the value of `key`, if the table of value positions has it. Does no I/O.
+    pub fn place(&self, key: &[u8]) -> Option<Place> {
+        let Commit { file, inventory, .. } = &*self.read_tx.commit;
+        file.places.find((self.listed.numbering)(key)?, &inventory.as_ref()?.heads)
     }
 
     /// Whether the value of `key` is in our page cache or the kernel's; `None` if the file system does not tell. A value
@@ -66,22 +64,24 @@ impl ListReader<'_> {
     pub fn is_cached(&self, key: &[u8]) -> Option<bool> {
         let file = &self.read_tx.commit.file;
         match self.place(key) {
-            Some(place) if file.cache.get(place.leaf).is_none() => file.file.is_cached(self.offset(place)),
+            Some(place) if file.cache.get(place.leaf()).is_none() => file.file.is_cached(self.offset(place)),
             _ => Some(true),
         }
     }
 
     /// Appends the value of `key` to `out`. Before that, it calls `head` with the value's length, to write a prefix.
-    /// Returns false if the key is absent.
+    /// Returns false if the key is absent. `place` is the result of [`ListReader::place`] for this key and commit.
     pub fn append(
         &mut self,
         key: &[u8],
+        place: Option<Place>,
         out: &mut Vec<u8>,
         head: impl Fn(usize, &mut Vec<u8>),
     ) -> Result<bool> {
         let len_before = out.len();
-        if let Some(place) = self.place(key) {
-            head(place.len, out);
+        if let Some(place) = place {
+            debug_assert!(self.place(key).is_none_or(|found| found == place));
+            head(place.bytes(), out);
             if self.append_from(place, out) {
                 return Ok(true);
             }
@@ -112,39 +112,35 @@ impl ListReader<'_> {
         self.bytes_read
     }
 
-    fn place(&self, key: &[u8]) -> Option<Place> {
-        let Commit { file, inventory, .. } = &*self.read_tx.commit;
-        file.places.find((self.numbering)(key)?, &inventory.as_ref()?.heads)
-    }
-
     fn offset(&self, place: Place) -> u64 {
-        place.leaf * self.read_tx.commit.meta.page_size as u64 + place.start as u64
+        place.leaf() * self.read_tx.commit.meta.page_size as u64 + u64::from(place.start)
     }
 
     /// Appends the value at `place` to `out`. Returns false if the caller must look the value up in the tree instead, and
     /// discard any bytes that were appended.
     fn append_from(&mut self, place: Place, out: &mut Vec<u8>) -> bool {
         let file = &self.read_tx.commit.file;
-        self.bytes_read += place.len;
-        if let Some(leaf) = file.cache.peek(place.leaf) {
-            out.extend_from_slice(&leaf.bytes()[place.start..][..place.len]);
+        self.bytes_read += place.bytes();
+        if let Some(leaf) = file.cache.peek(place.leaf()) {
+            out.extend_from_slice(&leaf.bytes()[place.start as usize..][..place.bytes()]);
             return true;
         }
         // If another read hit this leaf a moment ago, return false, so that the caller loads the whole leaf through the
         // tree and caches it. A short range request that is repeated can then be served from memory, without being handed
         // to a reader thread.
-        if self.caches_leaves && file.places.record_read(place.leaf) {
+        if self.caches_leaves && file.places.record_read(place.leaf()) {
             return false;
         }
 
         let start = out.len();
-        out.resize(start + place.len, 0);
+        out.resize(start + place.bytes(), 0);
         let value = &mut out[start..];
-        file.read_exact(value, place.leaf, place.start).is_ok() && crc32c::crc32c(value) == place.sum
+        file.read_exact(value, place.leaf(), place.start as usize).is_ok()
+            && crc32c::crc32c(value) == place.sum
     }
 
     fn leaf_for(&mut self, key: &[u8]) -> Result<Option<Page>> {
-        let Some(bucket) = self.read_tx.commit.bucket(self.bucket)? else { return Ok(None) };
+        let Some(bucket) = self.read_tx.commit.bucket(self.listed.bucket)? else { return Ok(None) };
         let mut id = bucket.id;
         let mut page = bucket.page;
 
@@ -152,7 +148,7 @@ impl ListReader<'_> {
             if page.is_leaf() {
                 self.bytes_read += page.bytes().len();
                 if let Some(id) = id {
-                    self.read_tx.commit.file.places.remember(id, &page, self.numbering);
+                    self.read_tx.commit.file.places.remember(id, &page, self.listed.numbering);
                 }
                 return Ok(Some(page));
             }

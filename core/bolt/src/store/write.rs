@@ -3,7 +3,7 @@
 //! It keeps in memory only the nodes on the paths to changed keys, and writes nothing before `commit`.
 
 use crate::{
-    Error, Result, Store,
+    Error, Listed, Result, Store,
     commit::Bucket,
     edit::{Edit, node::Node},
     page::{BUCKET_FLAG, BUCKET_HEADER, BucketValue},
@@ -165,8 +165,11 @@ fn write_out(
 
     on_phase(Phase::Spill);
     let open = store.open_txids();
+    let listed = store.options.listed;
+    let mut listed_leaves = Vec::new();
     let mut placement = store.placement(&open);
     for tree in trees {
+        let pages_before = placement.pages.len();
         let value = match edit.inline_value(&tree.root, tree.sequence) {
             Some(value) => value,
             None => {
@@ -177,6 +180,10 @@ fn write_out(
             }
         };
         edit.put(&mut root, &tree.name, &value, BUCKET_FLAG)?;
+        if listed.is_some_and(|listed| listed.bucket == tree.name) {
+            listed_leaves
+                .extend(placement.pages[pages_before..].iter().filter(|(_, page)| page.is_leaf()).cloned());
+        }
     }
 
     // Encode the top-level tree last, because its values hold the new root page IDs of the buckets.
@@ -188,5 +195,10 @@ fn write_out(
     if unchanged {
         return Ok(());
     }
-    store.write(root, high_water, pages, edit.freed, edit.freed_unchecked)
+    store.write(root, high_water, pages, edit.freed, edit.freed_unchecked)?;
+
+    if let Some(Listed { numbering, .. }) = listed {
+        listed_leaves.iter().for_each(|(id, leaf)| store.commit.file.places.remember(*id, leaf, numbering));
+    }
+    Ok(())
 }

@@ -35,7 +35,7 @@ fn fill_percent(store: &Store, sizes: &[usize]) -> usize {
 
 fn leaf_bytes(store: &Store, row: usize) -> usize {
     let read_tx = store.reader();
-    let mut reader = read_tx.list_reader(b"key", |_| None);
+    let mut reader = read_tx.list_reader(bolt::Listed { bucket: b"key", numbering: |_| None });
     reader.load(&row.to_be_bytes()).unwrap().unwrap();
     reader.bytes_read()
 }

@@ -233,8 +233,12 @@ impl Tree {
         let inode = self.next_inode;
         self.next_inode += 1;
         self.nodes.insert(inode, node);
-        self.alter(NameChange { remove: None, add: Some((entry, inode)) });
+        self.link(entry, inode);
         inode
+    }
+
+    pub(super) fn link(&mut self, entry: DirEntry, inode: u64) {
+        self.alter(NameChange { remove: None, add: Some((entry, inode)) });
     }
 
     pub(super) fn rename(&mut self, source: DirEntry, target: DirEntry, inode: u64) {

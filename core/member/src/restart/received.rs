@@ -79,7 +79,7 @@ pub fn check_received(
 
     let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
-    let file = bolt::Verified::scan(&**disk, path, bolt.cache_bytes, Bucket::Key.name(), add)?;
+    let file = bolt::Verified::scan(&**disk, path, &bolt, Bucket::Key.name(), add)?;
 
     let read_tx = file.reader();
     let buckets = read_tx.buckets()?;

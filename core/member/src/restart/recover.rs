@@ -17,7 +17,7 @@ mod tests;
 
 pub use origin::{Fate, Origin, RecoveryPoint};
 pub(super) use remains::apply_to_database;
-pub use remains::{Remains, read_file, read_member};
+pub use remains::{OnProgress, Reader, Remains, offline_options, read_file, read_member};
 pub use survivor::describe_running;
 
 use super::restored::{self, Log};
@@ -140,14 +140,14 @@ pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) ->
         old.state.revision().checked_add(bump).ok_or(Error::Database(restored::Error::RevisionTooLarge))?;
 
     let origin = Origin {
-        point: RecoveryPoint { revision, ..old.point()? },
+        point: RecoveryPoint { revision, ..old.point(&mut |_, _| {})? },
         members: old.survivor.members.clone(),
         others: old.origin().iter().flat_map(Origin::points).cloned().collect(),
         is_newest: true,
         is_unconfirmed: false,
     };
     let founder = Founder { name, peer_urls, random, revision, origin, label: None };
-    prepare_from(disk, layout, old, founder)
+    prepare_from(disk, layout, old, founder, &mut |_, _| {})
 }
 
 /// Writes the data of a new single-member cluster from `old`, which may be a member's data or a backup. The existing files
@@ -157,6 +157,7 @@ pub fn prepare_from(
     layout: &Layout,
     mut old: Remains,
     founder: Founder,
+    on_progress: OnProgress<'_>,
 ) -> Result<Prepared, Error> {
     let Founder { name, peer_urls, random, revision, origin, label } = founder;
     let old_revision = old.state.revision();
@@ -170,12 +171,12 @@ pub fn prepare_from(
 
     // Choose the name of the directory that keeps the old data. The backup agent takes the name `before-recovery-…` as
     // proof that the new data continues the old data's history.
-    let cause =
-        if label.is_none() && old.database.starts_with(&layout.snap_dir) { "recovery" } else { "restore" };
+    let is_own = old.path.as_ref().is_some_and(|path| path.starts_with(&layout.snap_dir));
+    let cause = if label.is_none() && is_own { "recovery" } else { "restore" };
 
     stage(disk, layout, |paths, new| {
-        switch::copy(&**disk, &old.database, &new.backend())?;
-        let mut committer = Committer::open(disk.clone(), &new.backend(), bolt::Options::default())?;
+        let copy = old.file.copy(disk.clone(), &new.backend(), bolt::Options::default(), on_progress)?;
+        let mut committer = Committer::from_store(copy)?;
         // The old WAL's entries were applied only in memory so far. Commit their changes to the new copy of the database.
         if let Some(batch) = old.state.seal() {
             committer.commit(&batch)?;
@@ -194,10 +195,9 @@ pub fn prepare_from(
         // Compute the bump from the last row of the key bucket. That row is older than the store's revision if a compaction
         // has removed the newest rows.
         let bump = revision - restored::latest_revision(&committer.reader())?;
-        drop((rows, committer));
 
         let first = EntryId { term: old.term + 1, index: last.index + 1 };
-        restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
+        restored::write_rows(&mut committer, &members, first, bump).map_err(Error::Database)?;
         let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
         log.write(disk, &members, member_id)?;
 
@@ -209,7 +209,12 @@ pub fn prepare_from(
 /// Writes the data of a member that a running cluster has added, as if it had received `snapshot` from the leader. The
 /// member then needs no flags that name the cluster. The caller must set the cluster ID and member ID in
 /// `snapshot.survivor`.
-pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains) -> Result<Prepared, Error> {
+pub fn prepare_joined(
+    disk: &Arc<dyn Disk>,
+    layout: &Layout,
+    snapshot: Remains,
+    on_progress: OnProgress<'_>,
+) -> Result<Prepared, Error> {
     let Survivor { cluster_id, member_id, last, revision, .. } = snapshot.survivor;
     let members = snapshot.state.members();
     if members.get(member_id).is_none() {
@@ -217,7 +222,12 @@ pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains)
     }
 
     stage(disk, layout, |paths, new| {
-        switch::copy(&**disk, &snapshot.database, &new.backend())?;
+        Committer::from_store(snapshot.file.copy(
+            disk.clone(),
+            &new.backend(),
+            bolt::Options::default(),
+            on_progress,
+        )?)?;
 
         let metadata = etcdserverpb::Metadata { node_id: Some(member_id.0), cluster_id: Some(cluster_id) };
         let mut log = Wal::create_sized(disk.clone(), &new.wal_dir, &metadata, new.segment_bytes)?;

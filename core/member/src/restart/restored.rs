@@ -47,8 +47,7 @@ fn last_index(first: EntryId, members: &[Member]) -> Index {
     first.index + members.len() as u64 - 1
 }
 
-/// Replaces the membership, resets the consistent index and term, and bumps the revision, in one transaction.
-/// `first` is the first entry of the new log.
+/// Opens the database at `path`, and calls [`write_rows`].
 pub fn write_database(
     disk: &Arc<dyn Disk>,
     path: &Path,
@@ -58,6 +57,17 @@ pub fn write_database(
 ) -> Result<(), Error> {
     let mut backend =
         Committer::open(disk.clone(), path, bolt::Options::default()).map_err(Error::of_database)?;
+    write_rows(&mut backend, members, first, bump)
+}
+
+/// Replaces the membership, resets the consistent index and term, and bumps the revision, in one transaction.
+/// `first` is the first entry of the new log.
+pub(super) fn write_rows(
+    backend: &mut Committer,
+    members: &[Member],
+    first: EntryId,
+    bump: i64,
+) -> Result<(), Error> {
     let read_tx = backend.reader();
     let mut buffer = Buffer::new(read_tx.clone());
 

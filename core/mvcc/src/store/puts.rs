@@ -1,6 +1,7 @@
 //! Walks the stored puts of a key range in the index, old versions included, without reading their rows.
 
-use crate::{KeyRange, Mvcc, Revision};
+use crate::{KeyRange, Mvcc, RangeEnd, Revision, versions::Dropped};
+use backend::row_key::RowKey;
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -30,7 +31,22 @@ impl PutWalk {
     }
 
     /// Passes about `budget` keys and versions, and calls `visit` with each put. Returns true at the end of the range.
-    pub fn step(&mut self, mvcc: &Mvcc, mut budget: usize, mut visit: impl FnMut(StoredPut<'_>)) -> bool {
+    pub fn step(&mut self, mvcc: &Mvcc, budget: usize, mut visit: impl FnMut(StoredPut<'_>)) -> bool {
+        self.step_rows(mvcc, budget, |key, row, is_current| {
+            if !row.tombstone {
+                visit(StoredPut { key, at: row.into(), is_superseded: !is_current });
+            }
+        })
+    }
+
+    /// Like [`PutWalk::step`], with the deletions. `visit` gets the key, the row, and whether that has the key's value at
+    /// the walk's revision.
+    pub(crate) fn step_rows(
+        &mut self,
+        mvcc: &Mvcc,
+        mut budget: usize,
+        mut visit: impl FnMut(&[u8], RowKey, bool),
+    ) -> bool {
         let mut resume = None;
         mvcc.index.each(&self.range, |key, latest| {
             let from = if self.from > 0 && *key == *self.range.key { self.from } else { 0 };
@@ -45,9 +61,7 @@ impl PutWalk {
                 if row.main > self.revision {
                     break;
                 }
-                if !row.tombstone {
-                    visit(StoredPut { key, at: row.into(), is_superseded: kept != Some(row.into()) });
-                }
+                visit(key, row, kept == Some(row.into()));
             }
             ControlFlow::Continue(())
         });
@@ -55,5 +69,19 @@ impl PutWalk {
         let Some((key, from)) = resume else { return true };
         (self.range.key, self.from) = (key, from);
         false
+    }
+}
+
+impl Mvcc {
+    /// The rows that have the values of the existing keys, in ascending order. It takes eight bytes for each key.
+    pub fn current_rows(&self) -> impl Iterator<Item = RowKey> + use<> {
+        let mut rows = Dropped::default();
+        self.index.each(&KeyRange { key: Bytes::new(), end: RangeEnd::Open }, |_, latest| {
+            if latest.is_live() {
+                rows.add(latest.row());
+            }
+            ControlFlow::Continue(())
+        });
+        std::iter::from_fn(move || rows.pop_if(|_| true))
     }
 }

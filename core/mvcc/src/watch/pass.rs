@@ -1,5 +1,5 @@
 //! A *pass over history*: a reader thread loads a span of past changes and sorts them by key, for all lagging watchers whose
-//! next revision is in that span. A pass for watchers of single keys loads only the rows that the key index lists for them.
+//! next revision is in that span. A pass for watchers of few keys loads only the rows that the key index lists for them.
 
 use super::{StreamId, stored::PreviousRow};
 use crate::{
@@ -7,14 +7,12 @@ use crate::{
     history::{history, history_at},
 };
 use backend::{View, row_key::RowKey};
-use bytes::Bytes;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
 /// Maximum number of main revisions that one pass over history reads.
 pub const REVISIONS_PER_PASS_MAX: usize = 1000;
 
-/// A pass for single keys takes no further key once it would have this many rows.
+/// A pass for few keys takes no further range once it would have this many rows and keys.
 const ROWS_PER_PASS_MAX: usize = 2 * REVISIONS_PER_PASS_MAX;
 
 /// Maximum number of `prev_kv` lookups in the key index per turn of the main loop, about a millisecond of work.
@@ -37,10 +35,10 @@ pub struct CatchUp {
     pub(super) next_key: usize,
 }
 
-/// Some keys, and all their rows in the span of a pass.
+/// Some ranges, and all their rows in the span of a pass.
 #[derive(Debug)]
 pub(super) struct KeyRows {
-    keys: BTreeSet<Bytes>,
+    ranges: BTreeSet<KeyRange>,
     rows: Vec<RowKey>,
 }
 
@@ -59,35 +57,39 @@ pub struct History {
 }
 
 impl CatchUp {
-    /// Limits the pass to single keys, if the first of the watchers' `ranges` is one. The pass then ends early if that key has
-    /// many rows. Further keys are added for as long as their rows fit.
-    pub(super) fn narrow_to<'a>(&mut self, mut ranges: impl Iterator<Item = &'a KeyRange>, mvcc: &Mvcc) {
+    /// Limits the pass to the first of the watchers' `ranges`, if it has few keys and rows. For a single key with many rows,
+    /// the pass ends early. Further ranges are added for as long as they fit.
+    pub(super) fn narrow_to<'a>(&mut self, ranges: impl Iterator<Item = &'a KeyRange>, mvcc: &Mvcc) {
         let index = mvcc.index();
-        let is_single = |range: &&KeyRange| range.end == RangeEnd::Single;
-        let Some(first) = ranges.next().filter(is_single).filter(|_| index.has_all_rows_from(self.from))
-        else {
-            return;
-        };
-        if let Some(last) = index.rows_from(&first.key, self.from).nth(REVISIONS_PER_PASS_MAX) {
+        let mut ranges = ranges.peekable();
+        let Some(first) = ranges.peek().filter(|_| index.has_all_rows_from(self.from)) else { return };
+        if first.end == RangeEnd::Single
+            && let Some(last) = index.rows_from(&first.key, self.from).nth(REVISIONS_PER_PASS_MAX)
+        {
             self.to = last.main;
         }
 
-        let rows_of = |key| index.rows_from(key, self.from).take_while(|row| row.main <= self.to);
-        let mut keys = BTreeSet::from([first.key.clone()]);
-        let mut rows = Vec::from_iter(rows_of(&first.key));
-        for KeyRange { key, .. } in ranges.filter(is_single) {
-            if keys.contains(key) {
+        let mut only = KeyRows { ranges: BTreeSet::new(), rows: Vec::new() };
+        let mut room = ROWS_PER_PASS_MAX;
+        for range in ranges {
+            if only.ranges.contains(range) {
                 continue;
             }
-            let count = rows.len();
-            rows.extend(rows_of(key).take(ROWS_PER_PASS_MAX));
-            if rows.len() >= ROWS_PER_PASS_MAX {
-                rows.truncate(count);
+            let count = only.rows.len();
+            index.each(range, |_, latest| {
+                let rows = index.rows_of(latest, self.from).take_while(|row| row.main <= self.to);
+                let before = only.rows.len();
+                only.rows.extend(rows.take(room));
+                room -= (only.rows.len() - before).max(1);
+                if room == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            });
+            if room == 0 {
+                only.rows.truncate(count);
                 break;
             }
-            keys.insert(key.clone());
+            only.ranges.insert(range.clone());
         }
-        self.only = Some(KeyRows { keys, rows });
+        self.only = Some(only).filter(|only| !only.ranges.is_empty());
     }
 
     /// Reads the past changes, at most `revisions_max` revisions. `view` must have been taken when this job was
@@ -96,6 +98,7 @@ impl CatchUp {
         let (changes, next) = match &mut self.only {
             Some(KeyRows { rows, .. }) => {
                 rows.sort_unstable();
+                rows.dedup();
                 history_at(&view, rows, self.to + 1, revisions_max)?
             }
             None => history(&view, self.from, self.to + 1, revisions_max)?,
@@ -110,10 +113,7 @@ impl CatchUp {
 impl History {
     /// True if the pass has read all changes in a range.
     pub(super) fn covers(&self, range: &KeyRange) -> bool {
-        self.pass
-            .only
-            .as_ref()
-            .is_none_or(|only| range.end == RangeEnd::Single && only.keys.contains(&range.key))
+        self.pass.only.as_ref().is_none_or(|only| only.ranges.contains(range))
     }
 
     /// The indexes of the changes in a range, ordered by their keys.

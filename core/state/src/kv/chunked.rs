@@ -3,7 +3,7 @@
 //! The rows are read straight into the chunk, which is then handed to the network. They come from a view (an immutable
 //! snapshot of the database), whose pages cannot be reused while the response holds it.
 
-use super::{ResponseView, backward::Tag, missing_row};
+use super::{ResponseView, backward::Tag, missing_row, response_view::FoundPlaces};
 use crate::Error;
 use backend::RowReader;
 use bytes::Bytes;
@@ -75,6 +75,9 @@ pub struct ChunkedResponse {
     /// Total bytes in `skeleton`, the already encoded parts of the response that are not yet copied into a chunk.
     skeleton_left: usize,
     sections: VecDeque<Section>,
+    places: FoundPlaces,
+    /// Number of rows in the sections that are finished.
+    earlier_rows: usize,
     /// Number of rows in `sections[0]` that are already encoded.
     encoded_rows: usize,
     /// If a row is being split across chunks, the number of its bytes that are already encoded; otherwise 0.
@@ -103,6 +106,7 @@ impl ChunkedResponse {
         view: ResponseView,
         skeleton: Vec<Bytes>,
         sections: Vec<Section>,
+        places: FoundPlaces,
         length: Length,
     ) -> ChunkedResponse {
         ChunkedResponse {
@@ -110,6 +114,8 @@ impl ChunkedResponse {
             skeleton_left: skeleton.iter().map(Bytes::len).sum(),
             skeleton: skeleton.into(),
             sections: sections.into(),
+            places,
+            earlier_rows: 0,
             encoded_rows: 0,
             row_offset: 0,
             remaining: length.protobuf,
@@ -140,7 +146,7 @@ impl ChunkedResponse {
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
-        size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>()
+        size_of::<ChunkedResponse>() + self.skeleton_left + rows * size_of::<Revision>() + self.places.bytes()
     }
 
     /// Makes the next chunk contain all the rest of the response, so that its database snapshot can be released.
@@ -157,6 +163,7 @@ impl ChunkedResponse {
     pub fn next_chunk(&mut self) -> Result<Chunk, Error> {
         let view = self.view.clone();
         let mut reader = view.reader();
+        self.places.follow(&view);
 
         let bytes = self.remaining.min(self.chunk_bytes.saturating_add(self.chunk_bytes / 4));
         let mut chunk = Chunk::with_capacity(bytes);
@@ -190,12 +197,16 @@ impl ChunkedResponse {
         };
 
         let piece_bytes = if self.chunk_bytes < CHUNK_BYTES { self.chunk_bytes } else { usize::MAX };
-        let fits =
-            || piece_bytes == usize::MAX || reader.known_len(at.into()).is_some_and(|len| len <= piece_bytes);
+        let place =
+            self.places.get(self.earlier_rows + self.encoded_rows).or_else(|| reader.place(at.into()));
+        let fits = || {
+            piece_bytes == usize::MAX
+                || reader.known_len(at.into(), place).is_some_and(|len| len <= piece_bytes)
+        };
         if self.row_offset == 0 && fits() {
             self.encoded_rows += 1;
             return reader
-                .append(at.into(), chunk, head_of_whole)?
+                .append(at.into(), place, chunk, head_of_whole)?
                 .then_some(())
                 .ok_or_else(|| missing_row(at));
         }
@@ -233,7 +244,7 @@ impl ChunkedResponse {
             self.encode_row(section.tag, *at, reader, chunk)?;
         } else {
             self.sections.pop_front();
-            self.encoded_rows = 0;
+            self.earlier_rows += std::mem::take(&mut self.encoded_rows);
         }
         Ok(true)
     }

@@ -157,7 +157,8 @@ impl RangeFetch {
     /// The bytes of those stored rows whose length is known without reading them.
     fn known_bytes(&self) -> usize {
         let reader = self.view.reader();
-        self.draft.stored_rows().into_iter().flatten().filter_map(|at| reader.known_len((*at).into())).sum()
+        let known_len = |at: &Revision| reader.known_len((*at).into(), reader.place((*at).into()));
+        self.draft.stored_rows().into_iter().flatten().filter_map(known_len).sum()
     }
 
     /// Does the next piece of work on a reader thread. Returns [`Fetched::Unfinished`] if it must be called again.
@@ -209,7 +210,7 @@ impl RangeFetch {
         }
 
         if self.stage != FetchStage::Whole {
-            let is_measured = self.measure.advance(&self.draft.stored_rows(), &mut self.view.reader())?;
+            let is_measured = self.measure.advance(&self.draft.stored_rows(), &self.view)?;
             let bytes = self.measure.total();
             if self.message_bytes_max.is_some() && bytes > short_bytes {
                 self.measure = Measure::default();
@@ -262,7 +263,9 @@ impl RangeFetch {
     /// Encodes a response after the length of its rows has been measured. Returns the whole response if it has at most
     /// `short_bytes` or the caller cannot accept chunks. Otherwise returns its first chunk and the source of the remaining
     /// ones.
-    fn encode_measured(&self, bounds: Bounds, short_bytes: usize) -> Result<Fetched, EncodeError> {
+    fn encode_measured(&mut self, bounds: Bounds, short_bytes: usize) -> Result<Fetched, EncodeError> {
+        // Rows that were not measured would shift the positions.
+        let places = self.has_only_stored_rows().then(|| std::mem::take(&mut self.measure.places));
         let reader = RefCell::new(self.view.reader());
         let row = |at| Ok(copy_row(&mut reader.borrow_mut(), at)?);
         let writer = Writer::new(bounds, &row).skip_rows(&self.measure.lengths, self.measure.is_json);
@@ -270,7 +273,8 @@ impl RangeFetch {
 
         let mut view = self.view.clone();
         view.is_long |= length.protobuf > SHORT_BYTES_MAX;
-        let mut rest = Box::new(ChunkedResponse::new(view, skeleton, sections, length));
+        let mut rest =
+            Box::new(ChunkedResponse::new(view, skeleton, sections, places.unwrap_or_default(), length));
         rest.limit_chunks(self.first_chunk_bytes());
         if bounds.chunked.is_none() || length.protobuf <= short_bytes {
             rest.disable_chunking();

@@ -1,6 +1,6 @@
 //! Measures the encoded length of a response's stored rows, in several short jobs.
 //!
-//! The backend remembers the length of a row that an earlier range has read. The other rows are read in file order, so that
+//! The backend knows the place and the length of most rows. The other rows are read in file order, so that
 //! each B+tree leaf is loaded once. If a sample shows that rows have left the kernel's page cache, even those of known
 //! length are read in that order. That brings them back into the page cache before the response is encoded, which reads them
 //! in key order.
@@ -9,6 +9,7 @@ use super::{
     forecast::{Forecast, SHORT_BYTES_MAX},
     missing_row,
     reply::row_len,
+    response_view::{FoundPlaces, ResponseView},
 };
 use crate::Error;
 use backend::RowReader;
@@ -45,6 +46,9 @@ pub(super) struct Measure {
     pub is_json: bool,
     /// For each list of rows in the response, the encoded length of the rows measured so far.
     pub lengths: Vec<Length>,
+    pub places: FoundPlaces,
+    /// The number of rows that were looked up so far, in all lists.
+    looked_up_rows: usize,
     /// The number of rows measured so far, in all lists.
     measured_rows: usize,
     /// The sum of the protobuf lengths in `lengths`. It is kept as a running total because it is read for every row,
@@ -65,11 +69,14 @@ pub(super) struct Measure {
 impl Measure {
     /// Measures the next few megabytes of rows, and returns true once all rows are measured. `lists` must be the same
     /// in each call.
-    pub fn advance(&mut self, lists: &[&[Revision]], reader: &mut RowReader<'_>) -> Result<bool, Error> {
+    pub fn advance(&mut self, lists: &[&[Revision]], view: &ResponseView) -> Result<bool, Error> {
+        let reader = &mut view.reader();
+        self.places.follow(view);
         self.lengths.resize(lists.len(), Length::default());
         let mut scratch = Vec::new();
         let mut steps = 0;
-        let forecast = Forecast::new(lists.iter().map(|rows| rows.len()).sum(), SHORT_BYTES_MAX);
+        let all_rows = lists.iter().map(|rows| rows.len()).sum();
+        let forecast = Forecast::new(all_rows, SHORT_BYTES_MAX);
 
         while let Some(rows) = lists.get(self.next_list) {
             if reader.bytes_read() + steps * LOOKUP_BYTES >= SLICE_BYTES {
@@ -77,7 +84,7 @@ impl Measure {
             }
 
             if !self.is_sorted && self.next_row < rows.len() && self.window.len() < WINDOW_ROWS_MAX {
-                steps += self.look_up(rows, reader);
+                steps += self.look_up(rows, all_rows, reader);
             } else if !self.is_sorted {
                 self.window.sort_unstable_by_key(|position| std::cmp::Reverse(rows[*position as usize]));
                 self.is_sorted = true;
@@ -104,7 +111,7 @@ impl Measure {
 
     /// Takes the next batch of `rows`: adds up the lengths that the backend already knows, and queues the other rows in
     /// `window` to be read. Returns the number of rows in the batch.
-    fn look_up(&mut self, rows: &[Revision], reader: &RowReader<'_>) -> usize {
+    fn look_up(&mut self, rows: &[Revision], all_rows: usize, reader: &RowReader<'_>) -> usize {
         let positions = self.next_row..rows.len().min(self.next_row + BATCH_ROWS);
         self.next_row = positions.end;
 
@@ -119,7 +126,14 @@ impl Measure {
         self.need = self.need.max(need);
 
         for position in positions.clone() {
-            match (need == Need::Nothing).then(|| reader.known_len(rows[position].into())).flatten() {
+            let at = rows[position].into();
+            let place = reader.place(at);
+            if let Some(place) = place {
+                self.places.set(self.looked_up_rows, place, all_rows);
+            }
+            self.looked_up_rows += 1;
+
+            match reader.known_len(at, place).filter(|_| need == Need::Nothing) {
                 Some(len) => self.add(Length { protobuf: row_len(len), json: 0 }),
                 None => self.window.push(position as u32),
             }
@@ -130,7 +144,7 @@ impl Measure {
     fn read(&self, at: Revision, reader: &mut RowReader<'_>, scratch: &mut Vec<u8>) -> Result<Length, Error> {
         // The length may be known by now, if an earlier row has loaded the B+tree leaf that holds this one.
         if self.need == Need::Nothing
-            && let Some(len) = reader.known_len(at.into())
+            && let Some(len) = reader.known_len(at.into(), reader.place(at.into()))
         {
             return Ok(Length { protobuf: row_len(len), json: 0 });
         }
@@ -139,7 +153,7 @@ impl Measure {
             Need::Nothing | Need::Leaf => reader.load(at.into())?,
             Need::Row => {
                 scratch.clear();
-                reader.append(at.into(), scratch, |_, _| {})?.then_some(&scratch[..])
+                reader.append(at.into(), reader.place(at.into()), scratch, |_, _| {})?.then_some(&scratch[..])
             }
         };
         Ok(measure_row(row.ok_or_else(|| missing_row(at))?, self.is_json))
@@ -156,9 +170,9 @@ impl Measure {
         self.measured_bytes
     }
 
-    /// Bytes of memory for the list of rows that wait to be read.
+    /// Bytes of memory for the list of rows that wait to be read, and for the places.
     pub fn window_bytes(&self) -> usize {
-        self.window.capacity() * size_of::<u32>()
+        self.window.capacity() * size_of::<u32>() + self.places.bytes()
     }
 }
 

@@ -9,14 +9,16 @@ use super::{
     chunked::Chunk,
     decode_row,
     draft::{Draft, Part, Rows},
-    reply::{EncodeError, KvReply, key_only, put_row, put_tail, row_len},
+    missing_row,
+    reply::{EncodeError, KVS, KvReply, key_only, put_row, put_tail, row_len},
     response_view::copy_row,
     select,
 };
 use crate::Error;
+use backend::RowReader;
 use bytes::Bytes;
-use mvcc::{KeyValueRef, Revision};
-use proto::Message;
+use mvcc::Revision;
+use proto::{Message, put_varint};
 use std::cell::RefCell;
 
 /// The part of a batch of keys that did not fit into its message. Pass it to [`super::RangeStream::put_back`].
@@ -65,32 +67,44 @@ pub(super) fn encode(
     }
 
     let mut chunk = Chunk::with_capacity(bytes_max);
-    let mut last_row = Bytes::new();
-    for (position, at) in rows.iter().enumerate() {
-        let fits = |len| position == 0 || chunk.len() + row_len(len) <= bytes_max;
-        let row = match source {
+    for (position, at) in rows.iter().copied().enumerate() {
+        let start = chunk.buffer().len();
+        let room = if position == 0 { usize::MAX } else { bytes_max.saturating_sub(chunk.len()) };
+        let out = chunk.buffer();
+        match source {
             Rows::Keys(keys) if let Some(lease) = keys[position].lease => {
-                Some(key_only(&keys[position], lease).encode_to_vec().into())
+                put_row(&key_only(&keys[position], lease).encode_to_vec(), out);
             }
-            Rows::Keys(_) => Some(without_value(read(*at)?)?),
-            Rows::Decoded(request, _) if request.keys_only => Some(without_value(read(*at)?)?),
-            // A row that is known not to fit is left unread.
-            _ if reader.borrow().known_len((*at).into()).is_some_and(|len| !fits(len)) => None,
-            _ => Some(read(*at)?),
-        };
+            Rows::Keys(_) => put_row(&without_value(read(at)?)?, out),
+            Rows::Decoded(request, _) if request.keys_only => put_row(&without_value(read(at)?)?, out),
+            _ => put_stored(at, room, &mut reader.borrow_mut(), out)?,
+        }
 
-        let Some(row) = row.filter(|row| fits(row.len())) else {
-            let last_key = Bytes::copy_from_slice(KeyValueRef::decode(&last_row).map_err(Error::from)?.key);
+        if !(1..=room).contains(&(out.len() - start)) {
+            out.truncate(start);
+            let last_key = Bytes::copy_from_slice(&decode_row(read(rows[position - 1])?)?.key);
             let rows = rows[position..].to_vec();
             let unsent = Unsent { sent_keys: position, last_key, rows, more, count: *count };
             return Ok((KvReply::of_chunk(draft.revision, chunk.trimmed()), Some(Box::new(unsent))));
-        };
-        put_row(&row, chunk.buffer());
-        last_row = row;
+        }
     }
 
     put_tail(more, *count, chunk.buffer());
     Ok((KvReply::of_chunk(draft.revision, chunk.trimmed()), None))
+}
+
+/// Reads a row straight into `out`. A row that is known to need more than `room` bytes is left unread.
+fn put_stored(at: Revision, room: usize, reader: &mut RowReader<'_>, out: &mut Vec<u8>) -> Result<(), Error> {
+    let place = reader.place(at.into());
+    if reader.known_len(at.into(), place).is_some_and(|len| row_len(len) > room) {
+        return Ok(());
+    }
+
+    let head = |len: usize, out: &mut Vec<u8>| {
+        out.push(KVS.byte());
+        put_varint(len as u64, out);
+    };
+    reader.append(at.into(), place, out, head)?.then_some(()).ok_or_else(|| missing_row(at))
 }
 
 fn without_value(row: Bytes) -> Result<Bytes, EncodeError> {

@@ -3,7 +3,7 @@
 
 use super::missing_row;
 use crate::Error;
-use backend::{ReadTx, RowReader, View};
+use backend::{Place, ReadTx, RowReader, View};
 use bytes::Bytes;
 use mvcc::Revision;
 
@@ -51,9 +51,48 @@ impl ResponseView {
     }
 }
 
+/// The places that were found while a response was measured, so that its rows need no second lookup when they are sent.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FoundPlaces {
+    /// The commit in which they are valid.
+    txid: u64,
+    /// By the row's position in the response.
+    places: Vec<Option<Place>>,
+}
+
+impl FoundPlaces {
+    /// Further rows are looked up again. The limit is 4 MiB of memory.
+    const ROWS_MAX: usize = 256 << 10;
+
+    /// Forgets the places if `view` is of another commit than theirs.
+    pub fn follow(&mut self, view: &ResponseView) {
+        if std::mem::replace(&mut self.txid, view.read_tx().txid()) != self.txid {
+            self.places = Vec::new();
+        }
+    }
+
+    /// Records the place of a row. The positions must ascend.
+    pub fn set(&mut self, position: usize, place: Place, rows: usize) {
+        if position < FoundPlaces::ROWS_MAX {
+            self.places.reserve_exact(rows.min(FoundPlaces::ROWS_MAX) - self.places.len());
+            self.places.resize(position, None);
+            self.places.push(Some(place));
+        }
+    }
+
+    pub fn get(&self, position: usize) -> Option<Place> {
+        *self.places.get(position)?
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.places.capacity() * size_of::<Option<Place>>()
+    }
+}
+
 /// Reads a row into its own allocation, so that it does not keep a whole database page in memory.
 pub(super) fn copy_row(reader: &mut RowReader<'_>, at: Revision) -> Result<Bytes, Error> {
     let mut row = Vec::new();
-    let exists = reader.append(at.into(), &mut row, |len, row| row.reserve_exact(len))?;
+    let exists =
+        reader.append(at.into(), reader.place(at.into()), &mut row, |len, row| row.reserve_exact(len))?;
     exists.then(|| row.into()).ok_or_else(|| missing_row(at))
 }

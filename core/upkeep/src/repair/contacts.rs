@@ -5,7 +5,7 @@ use crate::{Context, Event, Outputs, Response, poll::Poll, status};
 use call::peer;
 use units::{MemberId, Time};
 
-const POLLS_PER_TIMEOUT: u64 = 4;
+const POLLS_PER_TIMEOUT: u64 = 10;
 /// Maximum number of peers that a member tracks while it repairs its corrupt files. The limit exists only so that the
 /// member lists that peers send cannot add entries without bound.
 const CONTACTS_MAX: usize = 64;

@@ -1,20 +1,23 @@
 //! Forwards each client connection to a member.
 //!
 //! Most connections are idle, so a direction takes its buffer only when data has arrived, and frees it after the write.
+//! A direction that once fills its buffer carries large messages. From then on, the kernel moves its bytes through a pipe.
 
 use super::remotes::Remotes;
 use link::tcp::Profile;
-use std::{io, sync::Arc};
+use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
+use std::{io, os::fd::OwnedFd, sync::Arc};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    io::{AsyncReadExt as _, AsyncWriteExt as _, Interest},
     net::{
         TcpListener, TcpStream,
         tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
 };
 
-/// The most bytes that one direction holds while its receiver is slow.
-const BUFFER_BYTES: usize = 64 * 1024;
+const BUFFER_BYTES: usize = 64 << 10;
+/// The most bytes that one direction holds while its receiver is slow, as in Go.
+const PIPE_BYTES: usize = 1 << 20;
 
 /// Accepts and forwards connections until the process ends.
 pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
@@ -44,5 +47,34 @@ async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()>
             return Ok(());
         }
         to.write_all(&buffer).await?;
+
+        // A process without free file descriptors goes on copying.
+        if buffer.len() >= BUFFER_BYTES
+            && let Ok(pipe) = pipe_with(PipeFlags::CLOEXEC)
+        {
+            drop(buffer);
+            return copy_through(pipe, from.as_ref(), to.as_ref()).await;
+        }
+    }
+}
+
+async fn copy_through(
+    (outlet, inlet): (OwnedFd, OwnedFd),
+    from: &TcpStream,
+    to: &TcpStream,
+) -> io::Result<()> {
+    // A user who has many large pipes gets the usual size, which is only slower.
+    let _refused = fcntl_setpipe_size(&inlet, PIPE_BYTES);
+    loop {
+        // The pipe is empty here and has data below, so only a socket can make a call wait.
+        let fill = || Ok(splice(from, None, &inlet, None, PIPE_BYTES, SpliceFlags::NONBLOCK)?);
+        let mut bytes = from.async_io(Interest::READABLE, fill).await?;
+        if bytes == 0 {
+            return Ok(());
+        }
+        while bytes > 0 {
+            let drain = || Ok(splice(&outlet, None, to, None, bytes, SpliceFlags::NONBLOCK)?);
+            bytes -= to.async_io(Interest::WRITABLE, drain).await?;
+        }
     }
 }

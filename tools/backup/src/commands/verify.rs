@@ -220,11 +220,7 @@ impl Verifier<'_> {
             .find(|chain| chain.name == branch.chain())
             .expect("the branch is of these chains");
         let Replayed { replica, time, entries, hashes_compared, proved_revision, .. } =
-            self.replay(&branch).inspect_err(|error| {
-                if error.is_damage() {
-                    self.record_failure(chain);
-                }
-            })?;
+            self.replay(chain, &branch)?;
         let name = chain.name;
         let revision = replica.revision();
         replica.into_snapshot().map_err(Error::from)?;
@@ -275,7 +271,15 @@ impl Verifier<'_> {
         Ok(time)
     }
 
-    fn replay(&self, branch: &LogBranch) -> Result<Replayed, Error> {
+    fn replay(&self, chain: &Chain, branch: &LogBranch) -> Result<Replayed, Error> {
+        self.try_replay(branch).inspect_err(|error| {
+            if error.is_damage() {
+                self.record_failure(chain);
+            }
+        })
+    }
+
+    fn try_replay(&self, branch: &LogBranch) -> Result<Replayed, Error> {
         let Verifier { archive, interrupt, .. } = *self;
         let mut scratch = Scratch::new(self.work_dir)?;
         // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.

@@ -14,6 +14,7 @@ use age::{
     secrecy::ExposeSecret as _,
     x25519::{Identity, Recipient},
 };
+use bytes::Bytes;
 use notation::os_error;
 use sha2::{Digest as _, Sha256};
 use zstd::{bulk::Compressor, zstd_safe::CParameter};
@@ -129,32 +130,34 @@ impl Keys {
         stream.finish()
     }
 
-    pub fn decode(&self, stored: &[u8], is_encrypted: bool) -> Result<Vec<u8>, Unopened> {
-        if !is_encrypted {
-            return decompress(stored);
+    pub fn decode(&self, stored: Bytes, is_encrypted: bool) -> Result<Vec<u8>, Unopened> {
+        let compressed = if is_encrypted { self.decrypt(stored)?.into() } else { stored };
+
+        // A frame records the size of its content. So that is allocated once, and serves as zstd's window too.
+        let bytes = zstd::zstd_safe::get_frame_content_size(&compressed).ok().flatten();
+        match bytes.ok_or(Unopened::Malformed("it has no header of zstd with a size".into()))? {
+            PAYLOAD_MAX_BYTES.. => Err(Unopened::Malformed("it is too large".into())),
+            bytes => zstd::bulk::decompress(&compressed, bytes as usize).map_err(malformed),
         }
+    }
+
+    fn decrypt(&self, stored: Bytes) -> Result<Vec<u8>, Unopened> {
         if self.identities.is_empty() {
             return Err(Unopened::NoKey);
         }
 
         let identities = self.identities.iter().map(|key| key as &dyn age::Identity);
-        match Decryptor::new_buffered(stored).and_then(|decryptor| decryptor.decrypt(identities)) {
-            Ok(stream) => decompress(stream),
+        let mut plain = Vec::with_capacity(stored.len());
+        match Decryptor::new_buffered(&stored[..]).and_then(|decryptor| decryptor.decrypt(identities)) {
+            Ok(mut stream) => stream.read_to_end(&mut plain).map(|_| plain).map_err(malformed),
             Err(DecryptError::NoMatchingKeys) => Err(Unopened::WrongKey),
-            Err(error) => Err(Unopened::Malformed(error.to_string())),
+            Err(error) => Err(malformed(error)),
         }
     }
 }
 
-fn decompress(compressed: impl io::Read) -> Result<Vec<u8>, Unopened> {
-    let mut payload = Vec::new();
-    let read = zstd::Decoder::new(compressed)
-        .and_then(|stream| stream.take(PAYLOAD_MAX_BYTES).read_to_end(&mut payload));
-    match read {
-        Ok(bytes) if (bytes as u64) < PAYLOAD_MAX_BYTES => Ok(payload),
-        Ok(_) => Err(Unopened::Malformed("it is too large".into())),
-        Err(error) => Err(Unopened::Malformed(error.to_string())),
-    }
+fn malformed(error: impl ToString) -> Unopened {
+    Unopened::Malformed(error.to_string())
 }
 
 #[cfg(test)]
@@ -172,12 +175,12 @@ mod tests {
         let [first, second, other] = [(); 3].map(|()| Keys::generate());
         let mut public = Keys::default();
         [&first.1, &second.1].into_iter().for_each(|key| public.add_recipient(key).unwrap());
-        let stored = public.encode(b"secret".to_vec(), true, 1).unwrap();
+        let stored = Bytes::from(public.encode(b"secret".to_vec(), true, 1).unwrap());
         for file in [first.0.clone(), format!("\u{feff}{}", second.0.replace('\n', "\r\n"))] {
-            assert_eq!(with_identity(&file).decode(&stored, true).unwrap(), b"secret");
+            assert_eq!(with_identity(&file).decode(stored.clone(), true).unwrap(), b"secret");
         }
-        assert!(matches!(with_identity(&other.0).decode(&stored, true), Err(Unopened::WrongKey)));
-        assert!(matches!(public.decode(&stored, true), Err(Unopened::NoKey)));
+        assert!(matches!(with_identity(&other.0).decode(stored.clone(), true), Err(Unopened::WrongKey)));
+        assert!(matches!(public.decode(stored.clone(), true), Err(Unopened::NoKey)));
         assert_eq!(with_identity(&(second.0 + &first.0 + &first.0)).id(), public.id());
     }
 

@@ -133,8 +133,12 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let mut undo = args.undo();
         let open = |origin| undo_source::open(&cluster, &undo.span(), origin, &run.flags, &interrupt);
         let opened = args.origin.as_ref().map(open).transpose()?;
-        if let Some(Opened { replica, revision, is_other_cluster, .. }) = &opened {
-            undo.past = Past::Backup { replica, revision: *revision, is_other_cluster: *is_other_cluster };
+        if let Some(Opened { stored, revision, is_other_cluster, .. }) = &opened {
+            undo.past = Past::Backup {
+                state: stored.state(),
+                revision: *revision,
+                is_other_cluster: *is_other_cluster,
+            };
         }
 
         let run = Run { cluster: &cluster, undo, args: &args, wants_json, interrupt: &interrupt };
@@ -337,7 +341,7 @@ impl Run<'_> {
         let mut report = Report {
             is_other_cluster,
             higher_revision: opened
-                .map(|it| it.replica.revision())
+                .map(|it| it.stored.state().revision())
                 .filter(|it| is_foreign && *it > plan.revision),
             plan,
             backup: opened.and_then(|it| it.backup.clone()),

@@ -12,16 +12,32 @@ use cobra::{
     exit::{self, Failure, bad_args},
     flag::Flags,
 };
-use follow::{Interrupt, Replica, Scratch};
+use follow::{Interrupt, Remains, Replica, Scratch};
 use proto::etcdserverpb::MemberListRequest;
+use state::State;
 use tokio::runtime::Handle;
 use units::MemberId;
 
 use super::undo_report::Backup;
 use crate::{cluster::Cluster, pages::count};
 
+/// The owner of the keys that are read.
+pub enum Stored {
+    Backup(Box<Replica>),
+    Snapshot(Box<Remains>),
+}
+
+impl Stored {
+    pub fn state(&self) -> &State {
+        match self {
+            Stored::Backup(replica) => replica.state(),
+            Stored::Snapshot(remains) => &remains.state,
+        }
+    }
+}
+
 pub struct Opened {
-    pub replica: Replica,
+    pub stored: Stored,
     pub revision: i64,
     pub is_other_cluster: bool,
     /// `None` for a snapshot.
@@ -62,7 +78,6 @@ pub fn open(
     flags: &Flags,
     interrupt: &Interrupt,
 ) -> Result<Opened, Failure> {
-    let mut scratch = Scratch::new(&follow::flags::work_dir(flags)?).map_err(backup::Error::from)?;
     // A copy takes long, so a cluster that is down or refuses the user must be noticed before it.
     let cluster_id = Handle::current().block_on(count(cluster, span, 0))?.cluster_id;
 
@@ -72,11 +87,12 @@ pub fn open(
         }
         return open_snapshot(
             cluster,
-            Replica::open_file(path, scratch).map_err(exit::with(exit::ERROR))?,
+            follow::snapshot::read(path, Ok).map_err(exit::with(exit::ERROR))?,
             origin.target,
         );
     }
 
+    let mut scratch = Scratch::new(&follow::flags::work_dir(flags)?).map_err(backup::Error::from)?;
     let source = Source::open(origin.location, flags)?;
     let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
     scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
@@ -86,15 +102,15 @@ pub fn open(
     let Replayed { replica, chain, .. } = replayed;
     Ok(Opened {
         revision: replica.revision(),
-        replica,
+        stored: Stored::Backup(Box::new(replica)),
         is_other_cluster: chain.cluster_id != cluster_id,
         backup,
     })
 }
 
-fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<Opened, Failure> {
-    let first = replica.compact_revision().max(1);
-    let last = replica.revision();
+fn open_snapshot(cluster: &Cluster, snapshot: Remains, target: Target) -> Result<Opened, Failure> {
+    let first = snapshot.state.mvcc().compact_revision().max(1);
+    let last = snapshot.state.revision();
     let revision = if let Target::Revision(revision) = target { revision } else { last };
     if !(first..=last).contains(&revision) {
         return Err(Failure::new(
@@ -107,6 +123,6 @@ fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<
     let list = cluster.client.call(&method::MEMBER_LIST, cluster.call(), MemberListRequest::default());
     let members = Handle::current().block_on(list).map_err(crate::error::Error::from)?.members;
     let is_other_cluster =
-        members.iter().all(|it| it.id != 0 && replica.state().members().get(MemberId(it.id)).is_none());
-    Ok(Opened { replica, revision, is_other_cluster, backup: None })
+        members.iter().all(|it| it.id != 0 && snapshot.state.members().get(MemberId(it.id)).is_none());
+    Ok(Opened { stored: Stored::Snapshot(Box::new(snapshot)), revision, is_other_cluster, backup: None })
 }

@@ -1,7 +1,7 @@
 //! The description of an undo.
 
-use follow::Replica;
 use proto::keys::KeyRange;
+use state::State;
 
 #[derive(Clone, Copy)]
 pub struct Undo<'a> {
@@ -26,7 +26,7 @@ pub enum Past<'a> {
     /// A revision of the cluster's own history.
     Revision(i64),
     /// A revision of a snapshot or of a replayed backup.
-    Backup { replica: &'a Replica, revision: i64, is_other_cluster: bool },
+    Backup { state: &'a State, revision: i64, is_other_cluster: bool },
 }
 
 impl Undo<'_> {

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use follow::Replica;
 use mvcc::{Collect, KeyRange, KeyValueRef, Revision, Scan};
 use proto::mvccpb::KeyValue;
+use state::State;
 
 use super::request::Past;
 use crate::{
@@ -15,19 +15,19 @@ use crate::{
 
 pub enum Rows<'a> {
     Cluster { pages: Pages<'a>, page: VecDeque<KeyValue> },
-    Backup { replica: &'a Replica, scan: Scan, page: VecDeque<Revision> },
+    Backup { state: &'a State, scan: Scan, page: VecDeque<Revision> },
 }
 
 impl<'a> Rows<'a> {
-    pub fn new(cluster: &'a Cluster, span: KeyRange, state: Past<'a>) -> Rows<'a> {
-        match state {
+    pub fn new(cluster: &'a Cluster, span: KeyRange, past: Past<'a>) -> Rows<'a> {
+        match past {
             Past::Revision(revision) => {
                 Rows::Cluster { pages: Pages::with_values(cluster, span, revision), page: VecDeque::new() }
             }
-            Past::Backup { replica, revision, .. } => {
+            Past::Backup { state, revision, .. } => {
                 let range = span.clone();
                 let scan = Scan::new(range, revision, Collect::Rows(usize::MAX));
-                Rows::Backup { replica, scan, page: VecDeque::new() }
+                Rows::Backup { state, scan, page: VecDeque::new() }
             }
         }
     }
@@ -40,29 +40,29 @@ impl<'a> Rows<'a> {
                 }
                 Ok(page.pop_front())
             }
-            Rows::Backup { replica, scan, page } => {
+            Rows::Backup { state, scan, page } => {
                 while page.is_empty() && !scan.done {
-                    replica.state().mvcc().step_scan(scan, PAGE_KEYS_MAX);
+                    state.mvcc().step_scan(scan, PAGE_KEYS_MAX);
                     page.extend(scan.hits.rows.drain(..));
                 }
-                Ok(page.pop_front().map(|revision| read(replica, revision)).transpose()?)
+                Ok(page.pop_front().map(|revision| read(state, revision)).transpose()?)
             }
         }
     }
 }
 
 /// Reads one key.
-pub async fn get(cluster: &Cluster, key: &[u8], state: Past<'_>) -> Result<Option<KeyValue>, Error> {
-    Ok(match state {
+pub async fn get(cluster: &Cluster, key: &[u8], past: Past<'_>) -> Result<Option<KeyValue>, Error> {
+    Ok(match past {
         Past::Revision(revision) => cluster.get(key, revision).await?.0,
-        Past::Backup { replica, revision, .. } => {
-            replica.state().mvcc().row(key, revision).map(|row| read(replica, row)).transpose()?
+        Past::Backup { state, revision, .. } => {
+            state.mvcc().row(key, revision).map(|row| read(state, row)).transpose()?
         }
     })
 }
 
-fn read(replica: &Replica, revision: Revision) -> Result<KeyValue, mvcc::Error> {
-    let row = replica.state().mvcc().value(replica.state().buffer(), revision)?;
+fn read(state: &State, revision: Revision) -> Result<KeyValue, mvcc::Error> {
+    let row = state.mvcc().value(state.buffer(), revision)?;
     let KeyValueRef { key, create_revision, mod_revision, version, value, lease } =
         KeyValueRef::decode(&row)?;
     Ok(KeyValue {

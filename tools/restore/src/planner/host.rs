@@ -11,11 +11,11 @@ use std::{
 use cobra::exit::{self, Failure, Outcome, write_line};
 use data_dir::Layout;
 use disk::Disk;
-use member::restart::recover::{Error, Prepared, Recovered};
+use member::restart::recover::{Error, OnProgress, Prepared, Recovered};
 use messages::log::Peer;
 use notation::os_error;
 use rustix::fs::{Access, FlockOperation, access, flock};
-use terminal::{argument, name};
+use terminal::{Progress, argument, name};
 
 use super::{Directory, running};
 use cobra::exit::refused;
@@ -149,7 +149,7 @@ impl Host {
     /// Puts new data in place, and says where the old is.
     pub fn replace_data(
         &self,
-        prepare: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<Prepared, Error> + Send,
+        prepare: impl FnOnce(&Arc<dyn Disk>, &Layout, OnProgress<'_>) -> Result<Prepared, Error> + Send,
     ) -> Result<Recovered, Failure> {
         let data = &self.directory.data;
         let dirs = || [data].into_iter().chain(&self.directory.wal);
@@ -166,7 +166,11 @@ impl Host {
         }
 
         write_line(&format!("Writing {} ...", argument(data)))?;
-        let recovered = self.directory.replace(prepare).map_err(exit::with(exit::ERROR))?;
+        let write = |disk: &_, layout: &_| {
+            let mut progress = Progress::bytes("writing the database", 0);
+            prepare(disk, layout, &mut |done, total| progress.set(done, total))
+        };
+        let recovered = self.directory.replace(write).map_err(exit::with(exit::ERROR))?;
 
         // `remove_dir` removes only empty directories, so this succeeds only if there was no old data.
         let is_empty = ["member/wal", "member/snap", "member", ""]

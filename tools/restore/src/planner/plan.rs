@@ -215,7 +215,9 @@ impl Plan {
         let remains = remains.expect("a running member is restored on its own host");
         // SMB cannot move the old data aside while it is open as another source.
         self.sources.iter_mut().for_each(|source| source.data = None);
-        host.replace_data(|disk, layout| recover::prepare_from(disk, layout, remains, founder))
+        host.replace_data(|disk, layout, on_progress| {
+            recover::prepare_from(disk, layout, remains, founder, on_progress)
+        })
     }
 }
 

@@ -1,14 +1,16 @@
 //! One source of a restore: how far it reaches, and whether it is intact.
 
-use std::{any::Any, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use cobra::exit::Failure;
 use data_dir::{DataDir, Marker};
 use disk::RealDisk;
+use follow::{Scratch, snapshot::with_reader};
 use member::restart::recover::{self, Fate, Origin, RecoveryPoint, Remains};
 use messages::log::{EntryId, Peer, Survivor};
-use terminal::{argument, line};
+use terminal::{Progress, argument, line};
 use units::{Index, MemberId};
+use wal::Record;
 
 use super::Directory;
 use cobra::exit::refused;
@@ -53,7 +55,7 @@ pub struct Source {
     pub damage: Option<Damage>,
     pub backup: Option<BackupInfo>,
     /// The working copy that `data` reads. Dropping it deletes the file.
-    pub copy: Option<Box<dyn Any + Send + Sync>>,
+    pub copy: Option<Scratch>,
 }
 
 pub struct Damage {
@@ -91,7 +93,8 @@ pub struct Data {
 
 impl Data {
     pub fn of_files(remains: Remains) -> Result<Data, recover::Error> {
-        let point = remains.point()?;
+        let mut progress = Progress::bytes("hashing the keys", 0);
+        let point = remains.point(&mut |done, total| progress.set(done, total))?;
         Ok(Data {
             facts: remains.survivor.clone(),
             point,
@@ -220,7 +223,8 @@ impl Source {
         let mut source = Source::new(&directory.data, kind);
         let busy = |error, advice| refused(format!("{}: {error}. {advice}", argument(&directory.data)));
 
-        match directory.with_large_stack(recover::read_member).and_then(Data::of_files) {
+        let read = |disk: &_, layout: &_| with_reader(|reader| reader.member(disk, layout));
+        match directory.with_large_stack(read).and_then(Data::of_files) {
             Ok(data) => source.data = Some(data),
             Err(recover::Error::NoLog(_)) if !layout.backend().exists() => {}
             Err(error @ recover::Error::InUse) => return Err(busy(error, "Stop that member first.")),
@@ -264,8 +268,7 @@ impl Source {
         }
 
         if let Some(Data { facts, is_from_etcdutl, .. }) = &mut source.data {
-            let snapshots = wal::Wal::valid_snapshots(&RealDisk, &layout.wal_dir).unwrap_or_default();
-            *is_from_etcdutl = snapshots.iter().any(|snapshot| snapshot.raft_term() == EntryId::FIRST.term);
+            *is_from_etcdutl = begins_with_etcdutl(&layout.wal_dir);
 
             facts.data_dir = Some(directory.data.clone());
             facts.wal_dir.clone_from(&directory.wal);
@@ -275,6 +278,22 @@ impl Source {
         }
         Ok(source)
     }
+}
+
+/// True if the log has a snapshot in the first term, in which no leader exists. Only the records of that term are read.
+fn begins_with_etcdutl(wal_dir: &Path) -> bool {
+    let mut has_snapshot = false;
+    let _ends_early = wal::visit_records(&RealDisk, wal_dir, |record| {
+        match record {
+            Record::Snapshot(snapshot) => has_snapshot |= snapshot.raft_term() == EntryId::FIRST.term,
+            Record::Entry(entry) if entry.raft_term() > EntryId::FIRST.term => {
+                return Err(None::<wal::Error>);
+            }
+            _ => {}
+        }
+        Ok(())
+    });
+    has_snapshot
 }
 
 fn database_alone(directory: &Directory) -> Result<Data, recover::Error> {

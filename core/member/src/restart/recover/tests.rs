@@ -178,7 +178,10 @@ fn restore(disk: &Arc<dyn Disk>, from: &Layout, to: &Layout) -> Recovered {
         origin: Origin::default(),
         label: None,
     };
-    prepare_from(disk, to, read_member(disk, from).unwrap(), founder).unwrap().commit(&**disk).unwrap()
+    prepare_from(disk, to, read_member(disk, from).unwrap(), founder, &mut |_, _| {})
+        .unwrap()
+        .commit(&**disk)
+        .unwrap()
 }
 
 #[test]
@@ -201,14 +204,14 @@ fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
             }
         }
         sim.crash(Crash::DropUnsynced);
-        assert_eq!(read_member(&disk, &to).unwrap().point().unwrap().first_revision, 99);
+        assert_eq!(read_member(&disk, &to).unwrap().point(&mut |_, _| {}).unwrap().first_revision, 99);
     }
 }
 
 #[test]
 fn a_bad_sector_in_the_old_files_does_not_block_a_restore() {
     let (sim, disk, from) = survivor("member/wal");
-    let to = layout(Path::new("/new"), "member/wal");
+    let to = layout(Path::new("/new"), "/log-that-is-copied");
     restore(&disk, &from, &to);
     let segment = switch::segments(&*disk, &to.wal_dir).unwrap().remove(0);
     sim.make_unreadable(&to.wal_dir.join(&segment), 5000).unwrap();
@@ -276,4 +279,44 @@ fn a_request_that_only_an_older_go_accepts_is_counted() {
 
     let aside = self::layout(&recover(&disk, &layout).unwrap().aside, "member/wal");
     assert_eq!(read_member(&disk, &aside).unwrap().disputed, 0);
+}
+
+/// Restores store the digest, so its definition cannot change.
+#[test]
+fn the_digest_covers_the_current_rows_in_the_order_of_their_revisions() {
+    use sha2::Digest as _;
+
+    let (_, disk, layout) = survivor("member/wal");
+    let key = |byte: u8| vec![byte].into();
+    let requests = [
+        pb::InternalRaftRequest {
+            put: Some(pb::PutRequest { key: key(5), ..Default::default() }),
+            ..Default::default()
+        },
+        pb::InternalRaftRequest {
+            delete_range: Some(pb::DeleteRangeRequest { key: key(7), ..Default::default() }),
+            ..Default::default()
+        },
+    ];
+    let mut wal = open(&disk, &layout, None).unwrap().wal;
+    for (index, request) in (10..).zip(requests) {
+        let data = pb::InternalRaftRequest { id: index, ..request }.encode_to_vec();
+        wal.append_entry(&raftpb::Entry::new(
+            raftpb::EntryType::EntryNormal,
+            Term(2),
+            Index(index),
+            data.into(),
+        ));
+    }
+    wal.close().unwrap();
+
+    let old = read_member(&disk, &layout).unwrap();
+    let mut hash = sha2::Sha256::new();
+    for main in [2, 4, 6, 7, 8] {
+        hash.update(old.state.buffer().row(mvcc::Revision { main, sub: 0 }.into()).unwrap().unwrap());
+    }
+    hash.update(old.state.auth().revision().to_be_bytes());
+    hash.update([0]);
+    let digest = old.point(&mut |_, _| {}).unwrap().digest;
+    assert_eq!(digest.unwrap().to_be_bytes(), hash.finalize()[..8]);
 }

@@ -125,14 +125,14 @@ fn restore(layout: &Layout, is_newest: bool) {
     let revision = old.state.revision() + REVISION_MARGIN;
 
     let origin = Origin {
-        point: RecoveryPoint { revision, ..old.point().unwrap() },
+        point: RecoveryPoint { revision, ..old.point(&mut |_, _| {}).unwrap() },
         members: old.survivor.members.clone(),
         is_newest,
         ..Origin::default()
     };
     let peer_urls = vec!["http://a:2380".into()];
     let founder = Founder { name: "a".into(), peer_urls, random: 1, revision, origin, label: None };
-    recover::prepare_from(&disk, layout, old, founder).unwrap().commit(&*disk).unwrap();
+    recover::prepare_from(&disk, layout, old, founder, &mut |_, _| {}).unwrap().commit(&*disk).unwrap();
 }
 
 /// A member without raft, whose database has all committed entries.

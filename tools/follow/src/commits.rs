@@ -1,0 +1,67 @@
+//! Commits a replica's batches on another thread, so that the next entries are applied meanwhile.
+
+use std::{
+    fs::File,
+    panic::resume_unwind,
+    sync::Arc,
+    thread::{self, JoinHandle},
+};
+
+use backend::{Committer, ReadTx};
+use state::State;
+
+type Outcome = (Box<Committer>, backend::Result<ReadTx>);
+
+pub struct Commits {
+    /// `None` while `running` has it.
+    committer: Option<Box<Committer>>,
+    running: Option<JoinHandle<Outcome>>,
+    file: Arc<File>,
+}
+
+impl Commits {
+    /// `file` is the one that `committer` writes.
+    pub fn new(committer: Committer, file: File) -> Commits {
+        Commits { committer: Some(Box::new(committer)), running: None, file: Arc::new(file) }
+    }
+
+    /// Waits for the last commit, and starts that of the state's open batch.
+    pub fn start(&mut self, state: &mut State) -> backend::Result<()> {
+        self.wait(state)?;
+        let Some(batch) = state.seal() else { return Ok(()) };
+
+        let mut committer = self.committer.take().expect("no commit runs");
+        let file = self.file.clone();
+        self.running = Some(thread::spawn(move || {
+            // The sync is for the sake of a member on the same disk; see `Scratch`.
+            let outcome =
+                committer.commit(&batch).and_then(|read_tx| Ok(file.sync_data().map(|()| read_tx)?));
+            (committer, outcome)
+        }));
+        Ok(())
+    }
+
+    /// Commits all changes of `state`, and waits for that.
+    pub fn flush(&mut self, state: &mut State) -> backend::Result<&mut Committer> {
+        self.wait(state)?;
+        let committer = self.committer.as_mut().expect("no commit runs");
+        if let Some(batch) = state.seal() {
+            state.committed(committer.commit(&batch)?);
+        }
+        Ok(committer)
+    }
+
+    pub fn finish(mut self, state: &mut State) -> backend::Result<Committer> {
+        self.flush(state)?;
+        Ok(*self.committer.expect("no commit runs"))
+    }
+
+    fn wait(&mut self, state: &mut State) -> backend::Result<()> {
+        if let Some(running) = self.running.take() {
+            let (committer, outcome) = running.join().unwrap_or_else(|panic| resume_unwind(panic));
+            self.committer = Some(committer);
+            state.committed(outcome?);
+        }
+        Ok(())
+    }
+}
