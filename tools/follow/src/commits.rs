@@ -27,28 +27,33 @@ impl Commits {
 
     /// Waits for the last commit, and starts that of the state's open batch.
     pub fn start(&mut self, state: &mut State) -> backend::Result<()> {
+        self.start_with(state, None)
+    }
+
+    /// Like [`Commits::start`], with a sync for the sake of a member on the same disk; see [`crate::Scratch`].
+    pub fn start_synced(&mut self, state: &mut State) -> backend::Result<()> {
+        self.start_with(state, Some(self.file.clone()))
+    }
+
+    fn start_with(&mut self, state: &mut State, synced: Option<Arc<File>>) -> backend::Result<()> {
         self.wait(state)?;
         let Some(batch) = state.seal() else { return Ok(()) };
 
         let mut committer = self.committer.take().expect("no commit runs");
-        let file = self.file.clone();
         self.running = Some(thread::spawn(move || {
-            // The sync is for the sake of a member on the same disk; see `Scratch`.
-            let outcome =
-                committer.commit(&batch).and_then(|read_tx| Ok(file.sync_data().map(|()| read_tx)?));
+            let outcome = committer.commit(&batch).and_then(|read_tx| {
+                synced.map_or(Ok(()), |file| file.sync_data())?;
+                Ok(read_tx)
+            });
             (committer, outcome)
         }));
         Ok(())
     }
 
     /// Commits all changes of `state`, and waits for that.
-    pub fn flush(&mut self, state: &mut State) -> backend::Result<&mut Committer> {
-        self.wait(state)?;
-        let committer = self.committer.as_mut().expect("no commit runs");
-        if let Some(batch) = state.seal() {
-            state.committed(committer.commit(&batch)?);
-        }
-        Ok(committer)
+    pub fn flush(&mut self, state: &mut State) -> backend::Result<()> {
+        self.start(state)?;
+        self.wait(state)
     }
 
     pub fn finish(mut self, state: &mut State) -> backend::Result<Committer> {

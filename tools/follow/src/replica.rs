@@ -3,7 +3,7 @@
 use std::{io, os::unix::fs::FileExt as _, sync::Arc};
 
 use backend::Committer;
-use disk::RealDisk;
+use disk::{BACKGROUND_STEP_BYTES, RealDisk};
 use member::restart::recover::{self, Remains};
 use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
@@ -15,7 +15,7 @@ use units::Index;
 
 use crate::{CHECKSUM_BYTES, Error, Hash, Scratch, commits::Commits, snapshot};
 
-/// The open batch is committed at this many changes, or when its entries have the bytes of a member's batch.
+/// The open batch is committed at this many changes, or when its entries fill a member's batch or a step of [`Scratch`].
 const BATCH_CHANGES: usize = 50_000;
 /// A compaction takes effect at once, but its rows are deleted only after the database has grown by a quarter, and by this many
 /// bytes. Each pass walks the whole index, and does the work of all compactions before it.
@@ -55,7 +55,7 @@ impl Replica {
                 commits,
                 state,
                 batch_bytes: 0,
-                batch_bytes_max: Sizes::of_host().batch,
+                batch_bytes_max: Sizes::of_host().batch.min(BACKGROUND_STEP_BYTES as usize),
                 grown_bytes: 0,
             }),
             Err(source) => Err(failed(&scratch, source)),
@@ -93,7 +93,7 @@ impl Replica {
         self.batch_bytes += entry.data().len();
         if self.batch_bytes >= self.batch_bytes_max || self.state.buffer_pending() >= BATCH_CHANGES {
             self.batch_bytes = 0;
-            self.commits.start(&mut self.state).map_err(|error| self.failed(error.into()))?;
+            self.commits.start_synced(&mut self.state).map_err(|error| self.failed(error.into()))?;
             self.scratch.check_growth()?;
         }
         Ok(kind)
@@ -211,7 +211,7 @@ fn failed(scratch: &Scratch, source: state::Error) -> Error {
 pub fn working_copy_options() -> bolt::Options {
     bolt::Options {
         no_sync: true,
-        cache_bytes: Sizes::of_host().cache,
+        cache_bytes: Sizes::of_host().cache / 2,
         places_bytes: 0,
         ..bolt::Options::default()
     }
@@ -239,14 +239,13 @@ fn compact(state: &mut State, commits: &mut Commits) -> Result<(), state::Error>
     loop {
         match state.compaction_step() {
             CompactionStep::Idle => return Ok(()),
-            CompactionStep::NeedsCommit => _ = commits.flush(state)?,
+            CompactionStep::NeedsCommit => commits.flush(state)?,
             CompactionStep::Read => {
                 if let Some(read) = state.compaction_read() {
                     state.compaction_walked(read.run().map_err(state::Error::from_mvcc)?);
                 }
-                if state.buffer_pending() >= BATCH_CHANGES {
-                    commits.start(state)?;
-                }
+                // The commit finds the pages that were just read in the cache.
+                commits.start(state)?;
             }
             CompactionStep::Again | CompactionStep::Pause | CompactionStep::Finished { .. } => {}
         }

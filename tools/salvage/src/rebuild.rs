@@ -42,7 +42,7 @@ pub fn write(
         finds.roots.first().is_some_and(|root| root.compactions.scheduled > root.compactions.finished);
     let mut reader = RowReader { pages, finds, leaf: None };
     let mut bytes = 0;
-    let bytes_max = Sizes::of_host().batch;
+    let bytes_max = Sizes::of_host().batch.min(disk::BACKGROUND_STEP_BYTES as usize);
     let places = &rows.places[..rows.places.partition_point(|place| place.row.main <= revision)];
     let is_live = find_live(places, &mut reader)?;
     for (place, _) in places.iter().zip(&is_live).filter(|(_, is_live)| **is_live) {

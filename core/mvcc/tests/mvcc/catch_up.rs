@@ -111,7 +111,7 @@ fn short_memory_paces_history_and_not_live_events() {
 }
 
 #[test]
-fn a_single_key_is_served_without_reading_the_other_keys() {
+fn few_keys_are_served_without_reading_the_other_keys() {
     let mut watched = with_history();
     for (key, end) in [("quiet", ""), ("absent", ""), ("quiet", "r")] {
         watched.hub.create(STREAM, create(key, end, 2), HEAD).unwrap();
@@ -120,11 +120,21 @@ fn a_single_key_is_served_without_reading_the_other_keys() {
 
     watched.begin_pass();
     watched.end_pass(1);
-    assert_eq!(watched.sent(), ["0 r60: put quiet r60"]);
-    assert_eq!(watched.hub.slow_count(), 1, "only the watcher of a range still lags");
+    assert_eq!(watched.sent(), ["0 r60: put quiet r60", "2 r60: put quiet r60"]);
+    assert_eq!(watched.hub.slow_count(), 0);
+}
 
-    watched.catch_up();
-    assert_eq!(watched.sent(), ["2 r60: put quiet r60"]);
+#[test]
+fn a_range_with_many_keys_is_served_from_a_scan() {
+    let mut watched = Watched::new();
+    watched.put("other", "");
+    (0..2 * REVISIONS_PER_PASS_MAX).for_each(|n| watched.put(&format!("k{n}"), ""));
+    watched.hub.create(STREAM, create("k", "l", 2), watched.revision()).unwrap();
+    watched.sent();
+
+    watched.begin_pass();
+    watched.end_pass(2);
+    assert_eq!(watched.sent(), ["0 r3: put k0 r3"]);
 }
 
 #[test]

@@ -226,7 +226,7 @@ fn a_blocked_stream_catches_up_from_history() {
     assert_eq!((watched.hub.slow_count(), watched.begin_pass()), (1, false));
     watched.hub.set_blocked(STREAM, false);
     watched.catch_up();
-    assert_eq!(watched.sent(), ["0 r4: put b r3", "0 r5: put a r5"]);
+    assert_eq!(watched.sent(), ["0 r5: put b r3, put a r5"]);
     assert_eq!(watched.hub.slow_count(), 0);
     watched.delete("a", "c");
     assert_eq!(watched.sent(), ["0 r6: del a r6, del b r6"]);
