@@ -30,8 +30,12 @@ func relayed(t *trial, member, c *client) {
 	t.row("connection", n, func() { c.reconnect(n) })
 }
 
+// A gateway's cost follows the pieces in which its member writes, so both gateways get a member of Quorate.
 func tcpGateway(t *trial) {
+	own := t.side
+	t.side = ours
 	member := t.member()
+	t.side = own
 	relayed(t, member, t.proxy("gateway", member))
 }
 

@@ -32,6 +32,8 @@ var (
 	onlySide  = os.Getenv("SURVEY_ONLY")
 	profiles  = os.Getenv("SURVEY_PERF")
 	selection []string
+
+	ours, theirs side
 )
 
 func setting(name string, otherwise float64) float64 {
@@ -50,7 +52,7 @@ func (s scene) isSelected() bool {
 }
 
 func main() {
-	ours, theirs := side{os.Args[1], true}, side{os.Args[2], false}
+	ours, theirs = side{os.Args[1], true}, side{os.Args[2], false}
 	selection = os.Args[3:]
 	printHead()
 	var table []comparison

@@ -190,3 +190,43 @@ fn rows_must_ascend() {
     put(&mut buffer, 4);
     put(&mut buffer, 2);
 }
+
+#[test]
+fn the_places_of_rows_are_known_after_commits_and_after_a_restart() {
+    let disk = std::sync::Arc::new(disk::sim::SimDisk::new());
+    let open = || {
+        let options = bolt::Options { listed: Some(backend::LISTED), ..bolt::Options::default() };
+        backend::Committer::open_reading(disk.clone(), "db".as_ref(), options, &mut |_, _| {}).unwrap()
+    };
+    let at = |main| backend::row_key::RowKey { main, sub: 0, tombstone: false };
+    let value = |main: i64| vec![main as u8; 100 + main as usize % 900];
+    let check = |committer: &backend::Committer, rows: &[i64]| {
+        let view = backend::Buffer::new(committer.reader()).view();
+        let mut reader = view.reader();
+        // All places are taken first, because a read would enter its leaf into the table.
+        for (main, place) in Vec::from_iter(rows.iter().map(|main| (*main, reader.place(at(*main))))) {
+            assert_eq!(place.map(backend::Place::bytes), Some(value(main).len()), "row {main}");
+            let mut row = Vec::new();
+            reader.append(at(main), place, &mut row, |_, _| {}).unwrap();
+            assert_eq!(row, value(main));
+        }
+    };
+
+    let mut committer = open();
+    let mut rows = Vec::new();
+    for round in 0..6 {
+        let mut buffer = backend::Buffer::new(committer.reader());
+        for main in rows.extract_if(.., |main| *main % 17 == round) {
+            buffer.delete(backend::Bucket::Key, at(main).encode(&mut [0; 18]).to_vec().into());
+        }
+        for main in round * 700 + 1..=round * 700 + 700 {
+            buffer.put_row(at(main), value(main).into());
+            rows.push(main);
+        }
+        committer.commit(&buffer.seal().unwrap()).unwrap();
+        check(&committer, &rows);
+    }
+
+    drop(committer);
+    check(&open(), &rows);
+}

@@ -173,8 +173,8 @@ impl Table {
         self.leaves.insert(first.leaf(), Leaf { first: first.number, read_at });
     }
 
-    /// Adds the values of one leaf, which must be in key order. Does nothing if their key range overlaps that of another
-    /// leaf, which happens only in a corrupt tree.
+    /// Adds the values of whole leaves, which must be in key order. Does nothing if their key range overlaps that of another
+    /// leaf. For a single leaf, that happens only in a corrupt tree.
     fn insert(&mut self, new: &[Value]) {
         let (Some(first), Some(last)) = (new.first(), new.last()) else { return };
         let old = self.take_group(first.number);
@@ -185,7 +185,7 @@ impl Table {
             return self.put_group(old);
         }
 
-        self.add_leaf(first);
+        new.chunk_by(|a, b| a.leaf() == b.leaf()).for_each(|leaf| self.add_leaf(&leaf[0]));
         let values = [before, new, after].concat();
         if values.len() <= GROUP_VALUES_MAX {
             return self.put_group(values.into());
@@ -310,6 +310,29 @@ impl Places {
         let mut table = self.table();
         if table.wants(id, values.len()) {
             table.insert(&values);
+        }
+    }
+
+    /// Like [`Places::remember`], for the leaves that a commit has written, in key order. Call it after [`Places::on_commit`],
+    /// and before any reader gets that commit.
+    pub fn remember_written(&self, leaves: &[(u64, Page)], numbering: Numbering) {
+        let highest = self.table().groups.last_key_value().map(|(last, _)| *last);
+        let mut values = Vec::new();
+        let mut leaves = leaves.iter().peekable();
+        while leaves.peek().is_some_and(|(_, leaf)| self.table().has_room(leaf.count())) {
+            // No other leaf lies between those that are appended to the bucket, so several can enter the table at once.
+            values.clear();
+            while values.first().is_none_or(|first: &Value| Some(first.number) > highest)
+                && values.len() < GROUP_VALUES_MAX / 2
+                && let Some((id, leaf)) = leaves.next()
+            {
+                append_values(*id, leaf, numbering, &mut values);
+            }
+
+            let mut table = self.table();
+            if table.has_room(values.len()) {
+                table.insert(&values);
+            }
         }
     }
 

@@ -198,7 +198,7 @@ fn write_out(
     store.write(root, high_water, pages, edit.freed, edit.freed_unchecked)?;
 
     if let Some(Listed { numbering, .. }) = listed {
-        listed_leaves.iter().for_each(|(id, leaf)| store.commit.file.places.remember(*id, leaf, numbering));
+        store.commit.file.places.remember_written(&listed_leaves, numbering);
     }
     Ok(())
 }

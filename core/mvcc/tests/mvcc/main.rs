@@ -8,6 +8,7 @@ mod model;
 mod properties;
 mod scripts;
 mod stored_events;
+mod usage;
 mod watch;
 mod world;
 

@@ -68,10 +68,13 @@ fn one_pass_over_a_large_revision_serves_more_watchers_than_their_stream_has_roo
     let keys = Vec::from_iter((0..2 * LOADED_EVENTS_MAX + 100).map(|n| format!("k{n:04}")));
     let mut watched = Watched::new();
     keys.iter().for_each(|key| watched.put(key, key));
+    keys.iter().for_each(|key| watched.put(&format!("other/{key}"), ""));
     watched.delete("k", "l");
 
     watched.hub.set_memory_short(true);
     watched.hub.set_pace(STREAM, 1000);
+    // A first watcher of many keys makes the pass read all rows.
+    watched.hub.create(STREAM, create("other/", "other0", watched.revision()), watched.revision()).unwrap();
     for key in &keys {
         let request = Create { prev_kv: true, ..create(key, &format!("{key}/"), watched.revision()) };
         watched.hub.create(STREAM, request, watched.revision()).unwrap();

@@ -95,7 +95,7 @@ fn writes_buttons(params: &Params) -> Markup {
         div.actions {
             button type="button" data-swap=(writes_link(params)) { "Show past changes" }
             button type="button" data-swap=(writes_link(params).with("only", "deleted")) { "Show past deletions" }
-            span.muted { "This search makes a member read the history of all keys." }
+            span.muted { "This search can make a member read the history of all keys." }
         }
     }
 }

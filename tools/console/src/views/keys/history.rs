@@ -69,7 +69,7 @@ pub fn search(params: &Params, until: i64, label: &str) -> Markup {
         div.region {
             div.actions {
                 button type="button" data-swap=(earlier_link(params, until)) { (label) }
-                span.muted { "This search makes a member read the history of all keys." }
+                span.muted { "This search can make a member read the history of all keys." }
             }
         }
     }
