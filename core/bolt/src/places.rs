@@ -154,15 +154,19 @@ struct Table {
 }
 
 impl Table {
-    fn has_room(&self, values: usize) -> bool {
-        let bytes = (self.values + values) * size_of::<Value>()
+    fn bytes_with(&self, values: usize) -> usize {
+        (self.values + values) * size_of::<Value>()
             + (self.leaves.len() + 1) * LEAF_BYTES
-            + (self.groups.len() + 1) * GROUP_BYTES;
-        bytes <= self.bytes_max
+            + (self.groups.len() + 1) * GROUP_BYTES
+    }
+
+    /// Scans and commits leave a quarter of the table to the rows that lists really read.
+    fn has_room(&self, values: usize) -> bool {
+        self.bytes_with(values) <= self.bytes_max / 4 * 3
     }
 
     fn wants(&self, id: u64, values: usize) -> bool {
-        self.has_room(values)
+        self.bytes_with(values) <= self.bytes_max
             && self.heads.contains(id)
             && u32::try_from(id).is_ok_and(|id| !self.leaves.contains_key(&id))
     }

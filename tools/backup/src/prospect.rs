@@ -23,6 +23,7 @@ pub struct Prospect {
 #[derive(Clone, Debug)]
 pub struct LatestState {
     pub chain: String,
+    pub is_encrypted: bool,
     pub cluster_id: u64,
     pub revision: i64,
     /// Its age when the store was listed; negative if it lies in the future.
@@ -58,6 +59,7 @@ impl LatestState {
         let seen = end.until.max(*listed.start()).min(*listed.end());
         LatestState {
             chain: tip.chain.to_string(),
+            is_encrypted: tip.chain.key.is_some(),
             cluster_id: tip.chain.cluster_id,
             revision: end.revision,
             age_seconds: seen.duration_since(end.until).as_secs(),

@@ -104,7 +104,7 @@ const SECTIONS: &[Section] = &[
             finding(
                 "even-voters",
                 "The number of voting members is even. The cluster survives no more failures than it would with one member fewer.",
-                "[Add a member](../members.md#add-a-member), or promote a learner.",
+                "[Start the missing host](../auto.md#replace-a-lost-host). In a static cluster, [add a member](../static.md#add-a-member), or promote a learner.",
             ),
         ],
     },

@@ -120,6 +120,12 @@ impl Replica {
                 work.run().map_err(|error| self.failed(state::Error::from_mvcc(error)))?
             }
         };
+
+        // Without any key at that revision, the hash covers the rows that a compaction has yet to delete.
+        if found.depends_on_compaction && self.state.mvcc().compactions_queued() > 0 {
+            compact(&mut self.state, &mut self.commits).map_err(|error| self.failed(error))?;
+            return self.hash(revision);
+        }
         Ok(Some(Hash { revision, compact_revision: found.compact_revision.max(0), hash: found.hash }))
     }
 
@@ -267,4 +273,32 @@ fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
     }
 
     scratch.file.write_all_at(&hash.finalize(), bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{Message as _, etcdserverpb as pb};
+    use units::Term;
+
+    #[test]
+    fn the_hash_of_a_store_without_keys_is_that_of_a_finished_compaction() {
+        let mut replica = Replica::open_database(Scratch::new(&std::env::temp_dir()).unwrap()).unwrap();
+        let mut requests: [pb::InternalRaftRequest; 5] = Default::default();
+        for at in [0, 2] {
+            requests[at].put = Some(pb::PutRequest { key: "lock".into(), ..Default::default() });
+            requests[at + 1].delete_range =
+                Some(pb::DeleteRangeRequest { key: "lock".into(), ..Default::default() });
+        }
+        requests[4].compaction = Some(pb::CompactionRequest { revision: 4, physical: false });
+        for (id, request) in (1..).zip(requests) {
+            let data = pb::InternalRaftRequest { id, ..request }.encode_to_vec().into();
+            replica
+                .apply(&Entry::new(EntryType::EntryNormal, Term(2), Index(id), data), ApplyChecks::All)
+                .unwrap();
+        }
+
+        let hash = replica.hash(5).unwrap().unwrap();
+        assert_eq!(Replica::open(replica.into_snapshot().unwrap()).unwrap().hash(5).unwrap(), Some(hash));
+    }
 }

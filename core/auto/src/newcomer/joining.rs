@@ -78,16 +78,14 @@ pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -
 fn no_quorum(round: &Round) -> Wait {
     let latest = round.members().max_by_key(|report| report.applied_index).expect("a member has answered");
     let voters = || latest.members.iter().filter(|member| !member.is_learner);
-    let survivors = || voters().filter(|voter| round.member(latest.cluster_id, voter.id).is_some());
     let cluster_id = latest.cluster_id;
-    let answering = survivors().count();
+    let answering = voters().filter(|voter| round.member(cluster_id, voter.id).is_some()).count();
     let voters = voters().count();
 
     if answering >= quorum(voters) {
         return Wait::Election(cluster_id);
     }
-    let endpoints = survivors().flat_map(|voter| voter.client_urls.clone()).collect();
-    Wait::NoQuorum { cluster_id, answering, voters, endpoints }
+    Wait::NoQuorum { cluster_id, answering, voters }
 }
 
 /// Explains why the cluster of `report` has not admitted the local host.

@@ -73,15 +73,13 @@ pub(super) enum Wait {
     OldDatabase(u64),
     #[error("cluster {0:x} is electing a leader")]
     Election(u64),
-    /// `endpoints` are the client URLs of the voters that answer.
     #[error(
         "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
-         host bootstraps nothing; bring the missing members back, or if they are gone for good, begin with \
-         `quorate restore{} --dry-run` on a surviving host (docs/restore.md#restore-a-cluster)",
-        quorum(*.voters),
-        survivors_flag(.endpoints)
+         host bootstraps nothing; bring the missing members back, or if they are gone for good, stop the member on a \
+         surviving host, and run `quorate restore` there (docs/restore.md#restore-a-cluster)",
+        quorum(*.voters)
     )]
-    NoQuorum { cluster_id: u64, answering: usize, voters: usize, endpoints: Vec<String> },
+    NoQuorum { cluster_id: u64, answering: usize, voters: usize },
     #[error("waiting for a place in cluster {cluster_id:x}: {delay}")]
     NoPlace { cluster_id: u64, delay: Delay },
 }
@@ -161,24 +159,4 @@ fn list_absent(hosts: &[(Urls, Absence)]) -> String {
         hosts.iter().map(|(urls, absence)| format!("{} {absence}", urls.join(","))).collect();
     texts.sort();
     texts.join("; ")
-}
-
-fn survivors_flag(endpoints: &[String]) -> String {
-    match endpoints.is_empty() {
-        true => String::new(),
-        false => format!(" --endpoints={}", endpoints.join(",")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_restore_after_a_lost_quorum_has_no_placeholder() {
-        let advice =
-            |endpoints| Wait::NoQuorum { cluster_id: 1, answering: 1, voters: 3, endpoints }.to_string();
-        assert!(advice(vec![]).contains("`quorate restore --dry-run`"));
-        assert!(advice(vec!["a".into()]).contains("`quorate restore --endpoints=a --dry-run`"));
-    }
 }

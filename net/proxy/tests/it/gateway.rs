@@ -43,3 +43,18 @@ fn without_any_member_connections_end() {
     let mut stream = TcpStream::connect(gateway).unwrap();
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
 }
+
+#[test]
+fn large_messages_arrive_whole_at_a_slow_client() {
+    let bytes = Vec::from_iter((0..5_000_000_u32).map(|n| (n % 251) as u8));
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let gateway = start("gateway", &[&format!("--endpoints={}", listener.local_addr().unwrap())]);
+    let sent = bytes.clone();
+    thread::spawn(move || listener.incoming().for_each(|stream| _ = stream.unwrap().write_all(&sent)));
+
+    let mut stream = TcpStream::connect(gateway).unwrap();
+    thread::sleep(std::time::Duration::from_millis(100));
+    let mut received = Vec::new();
+    stream.read_to_end(&mut received).unwrap();
+    assert!(received == bytes, "{} bytes", received.len());
+}

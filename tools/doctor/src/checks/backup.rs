@@ -57,13 +57,12 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
 /// Offers the restore under a condition, so that it is never pasted with the other steps.
 pub fn restore(survey: &Survey, condition: &str) -> Step {
     let source = survey.backup.as_ref().map_or_else(|| "--from SOURCE".to_owned(), source_flags);
+    let mut states =
+        survey.backup.iter().flat_map(|backup| &backup.prospect).flat_map(|prospect| &prospect.states);
+    let key = if states.any(|state| state.is_encrypted) { " --identity KEY_FILE" } else { "" };
     Step::offer(
-        &format!("{condition} (docs/restore.md#restore-a-cluster):"),
-        &format!(
-            "{} \
-        {source}",
-            restore_command(survey)
-        ),
+        &format!("{condition} and restore there (docs/restore.md#restore-a-cluster):"),
+        &format!("{} {source}{key}", restore_command(survey)),
     )
 }
 
@@ -140,7 +139,12 @@ fn missing(survey: &Survey, shell: &Shell, backup: &Backup, states: &[LatestStat
     };
 
     Finding::new("backup-missing", Severity::Critical, message)
-        .fix(states.first().map(|_| restore(survey, "If this cluster has come back without its data")))
+        .fix(states.first().map(|_| {
+            restore(
+                survey,
+                "If this cluster has come back without its data, stop all members, choose one host,",
+            )
+        }))
         .fix(start_writer(survey, shell, backup))
 }
 
@@ -169,7 +173,7 @@ fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
 fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
     let advice = "If you do not need these writes, find their timeline, and delete it (docs/backup.md#backup-histories):";
     [
-        restore(survey, "To go back to these writes, stop the members and restore"),
+        restore(survey, "To go back to these writes, stop all members, choose one host,"),
         Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),
     ]
 }

@@ -84,7 +84,7 @@ fn no_answer(survey: &Survey) -> Finding {
     finding
         .fix([Step::note(advice)])
         .fix(unasked)
-        .fix([restore(survey, "Only if the members are gone for good")])
+        .fix([restore(survey, "Only if the members are gone for good, prepare a host,")])
 }
 
 pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
@@ -206,7 +206,9 @@ pub fn size(survey: &Survey, _: &Shell, report: &mut Report) {
     );
     let advice = match learners.first() {
         Some(learner) => format!("This lasts until the learner {} is promoted.", learner.label()),
-        None => "Add a member as a learner, and promote it (docs/members.md#add-a-member).".to_owned(),
+        None => "If a host is missing, start etcd on an empty one (docs/auto.md#replace-a-lost-host). In a static \
+                 cluster, add a member (docs/static.md#add-a-member)."
+            .to_owned(),
     };
     report.add(
         Finding::new("even-voters", Severity::Warning, message)
@@ -230,12 +232,13 @@ fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
     let missing = labels(down.iter().copied()).join(", ");
     let message =
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
-    let advice = "If they are running, check the peer ports. Do not restart a surviving member. Only if they are gone for good";
+    let advice = "If they are running, check the peer ports. Do not restart a surviving member. \
+                  Only if they are gone for good, or have lost their data, stop the member on one host,";
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
     finding.figure(running as f64 - needed as f64, "voters").fix(down.iter().map(|it| revive(it))).fix([
         restore(survey, advice),
         Step::offer(
-            "If they are gone for good, and you have no backup or snapshot:",
+            "If they are gone for good, and you have no backup or snapshot, stop a survivor, and run on its host:",
             super::backup::restore_command(survey),
         ),
     ])

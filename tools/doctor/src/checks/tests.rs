@@ -72,7 +72,7 @@ fn a_learner_does_not_hide_an_even_size() {
 
     let text = expect(&survey, &[("learner-down", Warning), ("even-voters", Warning)]);
     has(&text, "until the learner m3 is promoted");
-    assert!(!text.contains("Add a member"), "{text}");
+    assert!(!text.contains("add a member"), "{text}");
 
     survey.members[2].note = Some("replaces m4".into());
     expect(&survey, &[("even-voters", Warning)]);

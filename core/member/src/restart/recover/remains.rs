@@ -194,9 +194,15 @@ pub(super) fn check_unused(dir: &DataDir) -> Result<(), Error> {
 impl Reader<'_> {
     /// Reads a snapshot file or a database file. The caller must verify the checksum at the end of a snapshot file.
     pub fn snapshot(&mut self, disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
-        let lock = read_database(disk, path)?;
-        let (file, state) = self.open(disk, path, lock.size(), offline_options())?;
-        Ok(Remains { _lock: lock, ..Remains::of_database(file, state) })
+        // A network mount may have no locks. Any other failure to read the file is repeated below.
+        let lock = match read_database(disk, path) {
+            Err(Error::Database(restored::Error::Database(bolt::Error::Io(_)))) => None,
+            lock => Some(lock?),
+        };
+        let (file, state) =
+            self.open(disk, path, lock.as_ref().map_or(0, ReadTx::size), offline_options())?;
+        let remains = Remains::of_database(file, state);
+        Ok(Remains { _lock: lock.unwrap_or(remains._lock), ..remains })
     }
 
     /// Reads a stopped member's database, and applies its WAL in memory. The thread needs a stack of [`state::STACK_BYTES`] for that.

@@ -6,7 +6,13 @@ use super::*;
 use crate::survey::Backup;
 
 fn state(cluster_id: u64, revision: i64, age_seconds: i64) -> LatestState {
-    LatestState { chain: format!("chain-{cluster_id}"), cluster_id, revision, age_seconds }
+    LatestState {
+        chain: format!("chain-{cluster_id}"),
+        is_encrypted: false,
+        cluster_id,
+        revision,
+        age_seconds,
+    }
 }
 
 fn backed_up(states: &[LatestState], damage: Option<&str>) -> Survey {
@@ -56,4 +62,10 @@ fn a_lost_cluster_is_sent_to_its_backup() {
     let mut survey = backed_up(&[state(7, 100, 0)], None);
     silence(&mut survey, 1);
     has(&expect(&survey, &[("no-answer", Critical)]), "quorate restore --data-dir DIR --from /b\n");
+}
+
+#[test]
+fn the_restore_of_an_encrypted_backup_names_its_key() {
+    let survey = backed_up(&[LatestState { is_encrypted: true, ..state(8, 1, 0) }], None);
+    has(&expect(&survey, &[("backup-missing", Critical)]), "--from /b --identity KEY_FILE\n");
 }
