@@ -30,7 +30,7 @@ impl Commits {
         self.start_with(state, None)
     }
 
-    /// Like [`Commits::start`], with a sync for the sake of a member on the same disk; see [`crate::Scratch`].
+    /// Like [`Commits::start`], and syncs the earlier commits meanwhile, for the sake of a member on the same disk; see [`crate::Scratch`].
     pub fn start_synced(&mut self, state: &mut State) -> backend::Result<()> {
         self.start_with(state, Some(self.file.clone()))
     }
@@ -41,8 +41,10 @@ impl Commits {
 
         let mut committer = self.committer.take().expect("no commit runs");
         self.running = Some(thread::spawn(move || {
-            let outcome = committer.commit(&batch).and_then(|read_tx| {
-                synced.map_or(Ok(()), |file| file.sync_data())?;
+            let outcome = thread::scope(|scope| {
+                let sync = synced.map(|file| scope.spawn(move || file.sync_data()));
+                let read_tx = committer.commit(&batch)?;
+                sync.map_or(Ok(()), |sync| sync.join().unwrap_or_else(|panic| resume_unwind(panic)))?;
                 Ok(read_tx)
             });
             (committer, outcome)

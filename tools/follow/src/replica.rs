@@ -146,14 +146,14 @@ impl Replica {
     }
 
     /// Turns the replica into a source of a restore, with the index that it has. The working copy must outlive that.
+    /// The last compactions are left to the restored member, which compacts all history.
     pub fn into_remains(self) -> Result<(Remains, Scratch), Error> {
         let (scratch, committer, state) = self.settle()?;
         Ok((Remains::of_database(committer.into_verified(), state), scratch))
     }
 
     fn settle(self) -> Result<(Scratch, Committer, State), Error> {
-        let Replica { scratch, mut commits, mut state, .. } = self;
-        compact(&mut state, &mut commits).map_err(|error| failed(&scratch, error))?;
+        let Replica { scratch, commits, mut state, .. } = self;
         // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
         if let Some(target) = state.storage_target() {
             let _left_to_the_member = state.migrate_storage(target, None);
@@ -162,7 +162,8 @@ impl Replica {
         Ok((scratch, committer, state))
     }
 
-    fn finish(self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
+    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
+        compact(&mut self.state, &mut self.commits).map_err(|error| self.failed(error))?;
         let (scratch, mut committer, _) = self.settle()?;
 
         let mut buffer = backend::Buffer::new(committer.reader());
