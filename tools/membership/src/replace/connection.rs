@@ -4,7 +4,7 @@
 //! state after a refusal.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     time::{Duration, Instant},
 };
 
@@ -25,12 +25,14 @@ const TRANSIENT_REFUSALS: [EtcdError; 2] = [EtcdError::Unhealthy, EtcdError::Lea
 pub struct Connection {
     session: Session,
     client: RefCell<Client>,
+    /// True after [`Connection::move_to`]. A successor that is then an endpoint may not have applied its promotion yet.
+    has_moved: Cell<bool>,
 }
 
 impl Connection {
     #[must_use]
     pub fn new(session: Session, client: Client) -> Connection {
-        Connection { session, client: RefCell::new(client) }
+        Connection { session, client: RefCell::new(client), has_moved: Cell::new(false) }
     }
 
     pub(super) fn session(&self) -> &Session {
@@ -65,7 +67,8 @@ impl Connection {
                 Err(error) => error,
             };
 
-            let is_refused = TRANSIENT_REFUSALS.iter().any(|refusal| error.is(*refusal));
+            let is_refused = TRANSIENT_REFUSALS.iter().any(|refusal| error.is(*refusal))
+                || self.has_moved.get() && error.is(EtcdError::NotForLearner);
             let is_lost =
                 !is_refused && matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded));
             let is_overdue = first_failure.get_or_insert_with(Instant::now).elapsed() >= RETRY_TIMEOUT;
@@ -90,6 +93,7 @@ impl Connection {
     /// Opens new connections to `endpoints`. Returns false, and keeps the old ones, if the login fails.
     pub(super) async fn move_to(&self, endpoints: Vec<String>) -> bool {
         let connected = Client::connect(Config { endpoints, ..self.session.config.clone() }).await;
+        self.has_moved.set(true);
         connected.map(|client| self.client.replace(client)).is_ok()
     }
 }
