@@ -176,6 +176,8 @@ func resync(t *trial, n, size int) {
 			members := pb.NewClusterClient(leader.connection)
 			must(members.MemberRemove(t.ctx, &pb.MemberRemoveRequest{ID: id}))
 			must(members.MemberAdd(t.ctx, &pb.MemberAddRequest{PeerURLs: []string{emptied.peerURL}}))
+			// The new member exits if it asks a peer that does not list it yet.
+			all[2].revision()
 		}
 		t.timed = append(t.timed, t.start("etcd", append(stopped.Args[1:], "--initial-cluster-state=existing")...))
 		emptied.another().firstWrite()
