@@ -6,6 +6,7 @@
 
 use super::{World, ledger::Writes};
 use crate::{
+    network::LinkQuality,
     report::Count,
     schedule::{Micros, SECOND},
     simulation::Simulation,
@@ -55,11 +56,14 @@ impl World {
         });
         self.check_writes(&acknowledged);
 
+        // A resync needs several answers in a row, so it has no deadline while messages are lost.
+        self.env.network.set_link_quality(LinkQuality::RELIABLE);
         for (slot, volume) in emptied.into_iter().zip(volumes) {
             self.mend(slot, volume);
         }
         let acknowledged = self.ledger().acknowledged.clone();
         self.await_agreement(&acknowledged);
+        self.env.network.set_link_quality(self.plan.common.link_quality);
     }
 
     fn shuffled_hosts(&mut self) -> Vec<usize> {
