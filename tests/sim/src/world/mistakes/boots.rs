@@ -56,10 +56,14 @@ impl World {
         });
         self.check_writes(&acknowledged);
 
-        // A resync needs several answers in a row, so it has no deadline while messages are lost.
-        self.env.network.set_link_quality(LinkQuality::RELIABLE);
         for (slot, volume) in emptied.into_iter().zip(volumes) {
             self.mend(slot, volume);
+        }
+        // A resync needs several answers in a row, so on the worst links it must only be safe until they heal.
+        if self.plan.common.link_quality.lost_permille > 100 {
+            self.write_for(20 * SECOND);
+            self.check_writes(&acknowledged);
+            self.env.network.set_link_quality(LinkQuality::RELIABLE);
         }
         let acknowledged = self.ledger().acknowledged.clone();
         self.await_agreement(&acknowledged);
