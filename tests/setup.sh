@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/tools")
 
 # conda-forge has the nodes' programs. Only the API server talks to etcd, so it is built in the newest release.
-KUBERNETES=1.34.3 API_SERVER=1.37.3
+KUBERNETES=1.34.3 API_SERVER=1.38.0
 RELEASE_RUST=$(<packaging/rust-version) PYTHON=python$(<.python-version)
 
 fail() {
@@ -156,7 +156,7 @@ part_linters() {
     release_rust clippy rustfmt
     provide linters from_conda ruff=0.16.9 shellcheck=0.11.0 actionlint=1.7.12 helm-docs=1.14.2 cargo-deny=0.19.0
     provide node from_conda nodejs=26
-    provide script-linters from_npm typescript@7.1.2 eslint@10.17.0 @eslint/js@10.0.1
+    provide script-linters from_npm typescript@7.1.2 eslint@10.18.0 @eslint/js@10.0.1
 }
 
 part_site() { provide mdbook from_conda mdbook=0.5.2; }
@@ -171,7 +171,7 @@ part_packages() {
 # For the clients and the fuzzers that tests/build.sh compiles.
 part_compilers() {
     distribution g++ libprotobuf-dev protobuf-compiler
-    provide cargo-fuzz from_cargo cargo-fuzz@0.13.1
+    provide cargo-fuzz from_cargo cargo-fuzz@0.13.2
 }
 
 part_etcd() { tests/conformance/oracles.sh; }

@@ -2,7 +2,7 @@
 # Only `global` stays at the top.
 global: {security: {allowInsecureImages: true}}
 preUpgradeJob: {enabled: false}
-image: {registry: registry.example.com, repository: quorate/etcd, tag: 3.7.5-quorate.0.6.0}
+image: {registry: registry.example.com, repository: quorate/etcd, tag: 3.7.5-quorate.0.7.0}
 # The old image has this user by itself.
 containerSecurityContext: {enabled: true, runAsUser: 1001}
 customLivenessProbe: {tcpSocket: {port: 2380}, failureThreshold: 6}

@@ -10,7 +10,7 @@ spec:
     spec:
       containers:
         - name: backup
-          image: registry.example.com/quorate/etcd:3.7.5-quorate.0.6.0
+          image: registry.example.com/quorate/etcd:3.7.5-quorate.0.7.0
           command:
             - /usr/local/bin/quorate
             - backup

@@ -151,7 +151,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: etcd
-          image: registry.example.com/quorate/etcd:3.7.5-quorate.0.6.0
+          image: registry.example.com/quorate/etcd:3.7.5-quorate.0.7.0
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false

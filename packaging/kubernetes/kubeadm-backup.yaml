@@ -17,7 +17,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: backup
-      image: registry.example.com/quorate/etcd:3.7.5-quorate.0.6.0
+      image: registry.example.com/quorate/etcd:3.7.5-quorate.0.7.0
       command:
         - /usr/local/bin/quorate
         - backup
