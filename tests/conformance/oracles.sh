@@ -13,7 +13,7 @@
 #   target/oracle/sources/tests                    a link to the sources, whose files those tests read
 #   target/oracle/etcd-gofail                      the Go member of those tests
 #   target/oracle/last-release/etcd                3.6, for mixed clusters
-#   target/oracle/next-release/etcd                3.8, for data that is downgraded
+#   target/oracle/next-release/etcd                3.8, for upgrades and downgrades
 #   target/oracle/bolt-oracle                      reads and writes database files with bbolt
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -82,7 +82,7 @@ if [ "$*" = --current ]; then
     build etcdctl go.etcd.io/etcd/etcdctl/v3
     exit
 fi
-neighbour last-release 3.6.17
+neighbour last-release 3.6.18
 if [ $# != 0 ]; then
     for name in "$@"; do
         case $name in

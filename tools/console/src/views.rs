@@ -27,12 +27,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
-use maud::Markup;
+use maud::Html;
 
 use crate::link::Link;
 
 pub enum Reply {
-    Page(StatusCode, Markup),
+    Page(StatusCode, Html),
     Part(Part),
     Redirect(Link),
     /// The content type and the text.
@@ -43,7 +43,7 @@ pub enum Reply {
 /// The content of a region of a page.
 pub struct Part {
     /// `None` leaves the region as it is.
-    pub markup: Option<Markup>,
+    pub markup: Option<Html>,
     /// The pause after which the script fetches this link into the same region.
     pub next: Option<(Duration, Link)>,
 }
@@ -56,8 +56,8 @@ impl Part {
     }
 }
 
-impl From<Markup> for Part {
-    fn from(markup: Markup) -> Part {
+impl From<Html> for Part {
+    fn from(markup: Html) -> Part {
         Part { markup: Some(markup), next: None }
     }
 }

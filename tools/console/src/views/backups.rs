@@ -2,7 +2,7 @@
 
 use backup::{ChainSummary, Inventory, Period, Span, moment};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::{argument, counted, line, name, span};
 
@@ -23,7 +23,7 @@ const PAUSE_PER_CHAIN_MS: u64 = 5000;
 const PAUSE_MAX_MS: u64 = 60_000;
 const DATE_TIME: &str = "%Y-%m-%d %H:%M:%S";
 
-fn card(content: Markup) -> Markup {
+fn card(content: Html) -> Html {
     html! { section.card { (content) } }
 }
 
@@ -51,7 +51,7 @@ pub async fn part(console: &Console) -> Part {
     Part::from(markup).then(PAUSE_MAX_MS.min(chains.max(1) * PAUSE_PER_CHAIN_MS), Link::to("backups.part"))
 }
 
-fn content(store: &Store, inventory: &Inventory, listed: Timestamp) -> Markup {
+fn content(store: &Store, inventory: &Inventory, listed: Timestamp) -> Html {
     html! {
         section.card {
             header.title {
@@ -83,7 +83,7 @@ fn length(from: Timestamp, until: Timestamp) -> String {
     span(until.duration_since(from).as_secs_f64().max(0.0))
 }
 
-fn facts(inventory: &Inventory, now: Timestamp) -> Markup {
+fn facts(inventory: &Inventory, now: Timestamp) -> Html {
     let ago = |time: Option<Timestamp>, otherwise: &str| {
         time.map_or(otherwise.into(), |time| format!("{} ago", length(time, now)))
     };
@@ -99,7 +99,7 @@ fn facts(inventory: &Inventory, now: Timestamp) -> Markup {
     }
 }
 
-fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
+fn timeline(inventory: &Inventory, now: Timestamp) -> Html {
     let spans = newest(&inventory.spans, MARKS_MAX);
     let Some(start) = spans.iter().map(|span| span.from).min() else { return html! {} };
     let whole = spans.iter().map(|span| span.until).fold(now, Timestamp::max).duration_since(start);
@@ -151,7 +151,7 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
     }
 }
 
-fn restore(store: &Store, inventory: &Inventory) -> Markup {
+fn restore(store: &Store, inventory: &Inventory) -> Html {
     let Some(last) = inventory.spans.iter().max_by_key(|span| span.until) else { return html! {} };
     let instance = if store.uses_instance_credentials { " --instance-credentials" } else { "" };
     let url = argument(&store.url);
@@ -169,7 +169,7 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
     }
 }
 
-fn state_badge(state: &str) -> Markup {
+fn state_badge(state: &str) -> Html {
     let tone = match state {
         "restorable" => Tone::Good,
         "damaged" | "GAP" => Tone::Bad,
@@ -178,7 +178,7 @@ fn state_badge(state: &str) -> Markup {
     badge(tone, state)
 }
 
-fn periods(periods: &[Period]) -> Markup {
+fn periods(periods: &[Period]) -> Html {
     html! {
         section.card {
             header { h2 { "Periods" } }
@@ -205,7 +205,7 @@ fn periods(periods: &[Period]) -> Markup {
     }
 }
 
-fn chains(chains: &[ChainSummary]) -> Markup {
+fn chains(chains: &[ChainSummary]) -> Html {
     html! {
         section.card {
             header { h2 { "Chains" } span.muted { "A chain is a base snapshot and the writes that follow it." } }

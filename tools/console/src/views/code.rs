@@ -1,7 +1,7 @@
 //! Shows the start of a value or of a difference as lines.
 
 use keys::Line;
-use maud::{Markup, html};
+use maud::{Html, html};
 use terminal::{counted, line};
 
 use super::syntax::Piece;
@@ -14,7 +14,7 @@ const DUMP_BYTES_MAX: usize = 16 << 10;
 /// Limits the unchanged characters on each side of a change in a line.
 const CONTEXT_CHARS_MAX: usize = 200;
 
-fn cut_note() -> Markup {
+fn cut_note() -> Html {
     html! { p.cut { "This is only the start of the value." } }
 }
 
@@ -27,7 +27,7 @@ pub fn plain(line: &str) -> Vec<Piece<'_>> {
     vec![("", line)]
 }
 
-pub fn text(bytes: &[u8], split: fn(&str) -> Vec<Piece<'_>>) -> Markup {
+pub fn text(bytes: &[u8], split: fn(&str) -> Vec<Piece<'_>>) -> Html {
     let shown = &bytes[..bytes.len().min(TEXT_BYTES_MAX)];
     let mut lines = shown.split_inclusive(|byte| *byte == b'\n');
 
@@ -51,7 +51,7 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
 }
 
-pub fn dump(bytes: &[u8]) -> Markup {
+pub fn dump(bytes: &[u8]) -> Html {
     let letter = |byte: &u8| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '·' };
     html! {
         pre.code.dump tabindex="0" role="group" aria-label="The bytes" {
@@ -65,17 +65,17 @@ pub fn dump(bytes: &[u8]) -> Markup {
 }
 
 /// One of several differences on a page.
-pub fn difference(lines: &[Line]) -> Markup {
+pub fn difference(lines: &[Line]) -> Html {
     difference_within(lines, 300, 600)
 }
 
 /// The difference of a write that the user is to confirm. The limit on an edited value bounds it too.
-pub fn whole_difference(lines: &[Line]) -> Markup {
+pub fn whole_difference(lines: &[Line]) -> Html {
     difference_within(lines, 10_000, TEXT_BYTES_MAX)
 }
 
 /// `chars_max` limits the changed characters of a line.
-fn difference_within(lines: &[Line], lines_max: usize, chars_max: usize) -> Markup {
+fn difference_within(lines: &[Line], lines_max: usize, chars_max: usize) -> Html {
     let left_out = lines.len().saturating_sub(lines_max) as u64;
     let is_changed = |line: &Line| matches!(line, Line::Removed(_) | Line::Added(_));
     let runs = lines.chunk_by(|a, b| is_changed(a) && is_changed(b));
@@ -107,7 +107,7 @@ fn partner(run: &[Line], at: usize) -> Option<&str> {
 }
 
 /// Marks the part in which `text` differs from its partner. That part is shown even at the end of a long line.
-fn changed(text: &str, partner: Option<&str>, chars_max: usize) -> Markup {
+fn changed(text: &str, partner: Option<&str>, chars_max: usize) -> Html {
     let Some(partner) = partner else { return start(text, chars_max) };
 
     let shared = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
@@ -124,7 +124,7 @@ fn changed(text: &str, partner: Option<&str>, chars_max: usize) -> Markup {
     }
 }
 
-fn start(text: &str, chars_max: usize) -> Markup {
+fn start(text: &str, chars_max: usize) -> Html {
     let (shown, rest) = text.split_at(text.char_indices().nth(chars_max).map_or(text.len(), |(at, _)| at));
     html! { (shown) @if !rest.is_empty() { em { " … " (counted(rest.chars().count() as u64, "more character")) } } }
 }

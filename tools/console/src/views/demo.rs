@@ -3,7 +3,7 @@
 //! The code that kills and damages members is in `tools/demo`, which imports the console. So no flag of the console can
 //! reach it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use terminal::line;
 
 use super::{
@@ -15,7 +15,7 @@ use crate::{
     state::board::Board,
 };
 
-pub fn section(board: &Board) -> Markup {
+pub fn section(board: &Board) -> Html {
     html! { section.card.demo aria-label="Demo" { (region(&Link::to("demo.part"), content(board))) } }
 }
 
@@ -31,7 +31,7 @@ pub fn act(board: &Board, form: &Params) -> Reply {
     Reply::Redirect(Link::to("./"))
 }
 
-fn content(board: &Board) -> Markup {
+fn content(board: &Board) -> Html {
     let report = board.report.borrow();
     html! {
         header {

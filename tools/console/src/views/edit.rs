@@ -6,7 +6,7 @@ use keys::{
     Error, Reveal, Stored, Value,
     edit::{Edit, Preview},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::name;
 
@@ -98,7 +98,7 @@ impl Draft {
             .with("secrets", flag(self.shows_secrets))
     }
 
-    fn fields(&self) -> Markup {
+    fn fields(&self) -> Html {
         hidden_fields(
             &self
                 .context()
@@ -146,7 +146,7 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
     hex::decode(text.replace(char::is_whitespace, "")).ok()
 }
 
-fn sheet(console: &Console, title: &str, draft: &Draft, content: Markup) -> Reply {
+fn sheet(console: &Console, title: &str, draft: &Draft, content: Html) -> Reply {
     let heading = html! { h1 { (title) @if title != NEW_KEY { " " span.key { (name(&draft.key)) } } } };
     let content = html! {
         section.card.sheet data-address=[draft.is_sent.then(|| draft.address())] data-secret[draft.shows_secrets] {
@@ -204,7 +204,7 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
     sheet(console, "Edit", &draft, obstacle)
 }
 
-fn kubernetes_warning(is_kubernetes: bool) -> Markup {
+fn kubernetes_warning(is_kubernetes: bool) -> Html {
     let body = html! {
         "Prefer kubectl: the API server does not check a write made here, and runs no finalizer. "
         "One wrong byte can make every request fail that lists objects of this kind."
@@ -212,7 +212,7 @@ fn kubernetes_warning(is_kubernetes: bool) -> Markup {
     html! { @if is_kubernetes { (notice(Tone::Warning, "This belongs to Kubernetes.", body)) } }
 }
 
-fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
+fn editor(console: &Console, draft: &Draft, remark: Html) -> Reply {
     let is_new = draft.mod_revision == 0;
 
     let form = html! {
@@ -281,7 +281,7 @@ pub async fn review(console: &Console, form: &Params) -> Reply {
     }
 }
 
-fn difference(draft: &Draft, preview: &Preview) -> Markup {
+fn difference(draft: &Draft, preview: &Preview) -> Html {
     html! {
         (kubernetes_warning(preview.is_kubernetes))
         @if let Some(error) = &preview.json_error {

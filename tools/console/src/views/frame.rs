@@ -2,7 +2,7 @@
 
 use doctor::Severity;
 use http::StatusCode;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use terminal::counted;
 
 use super::{
@@ -60,11 +60,11 @@ const HEADLINES: [(&str, &str); 20] = [
     ("member-unknown", "It is unknown whether all members run"),
 ];
 
-pub fn page(console: &Console, tab: Tab, title: &str, content: Markup) -> Reply {
+pub fn page(console: &Console, tab: Tab, title: &str, content: Html) -> Reply {
     Reply::Page(StatusCode::OK, document(console, Some(tab), title, content))
 }
 
-fn document(console: &Console, current: Option<Tab>, title: &str, content: Markup) -> Markup {
+fn document(console: &Console, current: Option<Tab>, title: &str, content: Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -133,7 +133,7 @@ pub fn verdict(record: &Record) -> (Tone, String) {
     }
 }
 
-fn pill(console: &Console) -> Markup {
+fn pill(console: &Console) -> Html {
     let (tone, words) = verdict(&console.monitor.record());
     html! { a.pill.(tone.class()) href="./" { (tone.icon()) (words) } }
 }
@@ -142,7 +142,7 @@ pub fn status(console: &Console) -> Part {
     Part::from(pill(console)).then(1000, Link::to("status.part"))
 }
 
-pub fn refusal(console: &Console, status: StatusCode, title: &str, content: Markup) -> Reply {
+pub fn refusal(console: &Console, status: StatusCode, title: &str, content: Html) -> Reply {
     Reply::Page(
         status,
         document(console, None, title, html! { h1.unseen { (title) } section.card { (content) } }),

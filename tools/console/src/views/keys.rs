@@ -11,7 +11,7 @@ mod tree;
 mod value;
 
 use keys::Reveal;
-use maud::{Markup, html};
+use maud::{Html, html};
 use terminal::name;
 
 use super::{
@@ -113,7 +113,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     )
 }
 
-fn toolbar(console: &Console, params: &Params, selection: &[u8]) -> Markup {
+fn toolbar(console: &Console, params: &Params, selection: &[u8]) -> Html {
     let folder = &selection[..selection.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)];
     html! {
         form.toolbar action="keys" role="search" {

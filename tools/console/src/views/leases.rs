@@ -3,7 +3,7 @@
 use client::{CallOptions, method};
 use jiff::Timestamp;
 use keys::{Cluster, Error};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest};
 use terminal::counted;
 
@@ -53,7 +53,7 @@ pub async fn part(console: &Console, params: &Params) -> Part {
 }
 
 /// Also returns the number of all leases.
-async fn table(cluster: &Cluster, from: u64) -> Result<(Markup, u64), Error> {
+async fn table(cluster: &Cluster, from: u64) -> Result<(Html, u64), Error> {
     let all = cluster
         .client
         .call(&method::LEASE_LEASES, CallOptions::with_timeout(cluster.timeout), LeaseLeasesRequest {})
@@ -84,7 +84,7 @@ async fn table(cluster: &Cluster, from: u64) -> Result<(Markup, u64), Error> {
     Ok((table, count))
 }
 
-async fn row(cluster: &Cluster, id: u64) -> Result<Markup, Error> {
+async fn row(cluster: &Cluster, id: u64) -> Result<Html, Error> {
     let call = CallOptions::with_timeout(cluster.timeout);
     let ask = |keys| {
         cluster.client.call(&method::LEASE_TIME_TO_LIVE, call, LeaseTimeToLiveRequest { id: id as i64, keys })

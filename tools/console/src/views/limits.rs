@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use limit::{Limit, Listing};
-use maud::{Markup, html};
+use maud::{Html, html};
 use messages::limits::Pattern;
 
 use super::{
@@ -26,7 +26,7 @@ pub async fn part(console: &Console) -> Part {
     }
 }
 
-fn content(listing: &Listing) -> Markup {
+fn content(listing: &Listing) -> Html {
     if listing.members.is_empty() {
         let reasons = html! { @for it in &listing.unseen { p { (it.text()) } } };
         return empty(Icon::INFO, "No member reports its limits", reasons);
@@ -54,7 +54,7 @@ fn content(listing: &Listing) -> Markup {
     }
 }
 
-fn row(limit: &Limit) -> Markup {
+fn row(limit: &Limit) -> Html {
     let class = if limit.refuses_new_keys() || limit.has_refused_recently() { "bad" } else { "live" };
     // A rule whose wildcard matches no folder yet leads to the prefix before the wildcard.
     let is_rule = limit.prefix.0 == limit.rule.0;

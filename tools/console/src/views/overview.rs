@@ -4,7 +4,7 @@ mod charts;
 mod members;
 
 use doctor::{Finding, KeyComparison, Report, Severity, Step, Survey, survey::Reading};
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::{counted, grouped, line, name};
 
@@ -39,7 +39,7 @@ pub fn part(console: &Console, params: &Params) -> Part {
     part.then(400, Link::to("overview.part").with("seen", generation))
 }
 
-fn content(console: &Console) -> Markup {
+fn content(console: &Console) -> Html {
     let record = console.monitor.record();
     let (tone, verdict) = frame::verdict(&record);
 
@@ -70,7 +70,7 @@ fn content(console: &Console) -> Markup {
 }
 
 /// Draws notes with the same ID as one banner. After a restore, for example, each member has nearly the same note.
-fn note(alike: &[Finding]) -> Markup {
+fn note(alike: &[Finding]) -> Html {
     let Some((first, others)) = alike.split_first() else { return html! {} };
     let body = html! {
         (text(&first.message))
@@ -145,7 +145,7 @@ fn summary(console: &Console, health: &Health) -> String {
 }
 
 /// `latest` is a revision that may be newer than the survey.
-fn facts(survey: &Survey, latest: Option<i64>) -> Markup {
+fn facts(survey: &Survey, latest: Option<i64>) -> Html {
     let reading = survey.leader().into_iter().chain(&survey.members).find_map(|member| member.reading());
     html! {
         @if let Some(reading) = reading {
@@ -160,7 +160,7 @@ fn facts(survey: &Survey, latest: Option<i64>) -> Markup {
     }
 }
 
-fn finding(finding: &Finding) -> Markup {
+fn finding(finding: &Finding) -> Html {
     let (tone, word) = match finding.severity {
         Severity::Critical => (Tone::Bad, "critical"),
         Severity::Warning => (Tone::Warning, "warning"),
@@ -180,7 +180,7 @@ fn finding(finding: &Finding) -> Markup {
     }
 }
 
-fn events(record: &Record) -> Markup {
+fn events(record: &Record) -> Html {
     html! {
         section.card {
             header { h2 { "Events" } }
@@ -193,7 +193,7 @@ fn events(record: &Record) -> Markup {
     }
 }
 
-fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
+fn checks(record: &Record, report: &Report, is_checking: bool) -> Html {
     html! {
         section.card {
             header {

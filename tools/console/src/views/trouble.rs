@@ -3,7 +3,7 @@
 use client::{Code, EtcdError, Login};
 use http::StatusCode;
 use keys::Error;
-use maud::{Markup, html};
+use maud::{Html, html};
 use terminal::line;
 
 use super::{
@@ -37,7 +37,7 @@ pub fn status(error: &Error) -> StatusCode {
     }
 }
 
-pub fn explain(console: &Console, error: &Error) -> Markup {
+pub fn explain(console: &Console, error: &Error) -> Html {
     let overview = html! { a href="./" { "The overview" } " shows why." };
     match error {
         _ if error.is_denied() => {
@@ -93,12 +93,12 @@ pub fn part(console: &Console, error: &Error, link: Link) -> Part {
     if is_passing(error) || lacks_token(console, error) { part.then(RETRY_MS, link) } else { part }
 }
 
-pub fn staleness(cluster: &keys::Cluster) -> Markup {
+pub fn staleness(cluster: &keys::Cluster) -> Html {
     let body = html! { "This is one member's own state, and may be out of date." };
     html! { @if cluster.allows_stale_reads { (notice(Tone::Warning, "The cluster has no leader.", body)) } }
 }
 
-pub fn other_cluster() -> Markup {
+pub fn other_cluster() -> Html {
     let body = html! { "The endpoint now leads to a different cluster, or to different data, than when you reviewed the change." };
     notice(Tone::Bad, "Nothing was written.", body)
 }

@@ -12,7 +12,7 @@ use keys::{
     Cluster, Error,
     undo::{self, Action, Applied, Detail, Past, Plan, Step, Undo},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use terminal::{argument, counted, grouped, name};
 use tokio::task::spawn_local;
 
@@ -101,7 +101,7 @@ impl Wish {
         }
     }
 
-    fn sheet(&self, console: &Console, content: Markup) -> Reply {
+    fn sheet(&self, console: &Console, content: Html) -> Reply {
         let heading = html! {
             h1 {
                 "Undo" @if !self.target.is_empty() { " " span.key { (name(&self.target)) } }
@@ -152,7 +152,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     wish.sheet(console, content)
 }
 
-fn incomplete() -> Markup {
+fn incomplete() -> Html {
     empty(
         Icon::CLOCK,
         "Choose a key or a folder, and a revision",
@@ -191,7 +191,7 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
     }
 }
 
-fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
+fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Html {
     let counts = plan.counts;
     html! {
         p.muted {
@@ -233,7 +233,7 @@ fn step_link(key: &[u8], to: i64, since: i64) -> Link {
 }
 
 /// A difference is read when it is opened. A short plan opens all.
-fn listed(step: &Step, plan: &Plan) -> Markup {
+fn listed(step: &Step, plan: &Plan) -> Html {
     let key = html! { span.key { (name(&step.key)) } };
     html! {
         @if !step.action.writes() && step.action != Action::LeaseEnded || step.key.0.len() > KEY_BYTES_MAX { (key) } @else {
@@ -308,7 +308,7 @@ pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
     )
 }
 
-fn outcome(console: &Console, applied: &Applied) -> Markup {
+fn outcome(console: &Console, applied: &Applied) -> Html {
     let tone = if applied.error.is_some() || applied.skipped > 0 { Tone::Bad } else { Tone::Good };
     let rest = html! {
         @if applied.already_written > 0 { "Found " (counted(applied.already_written, "key")) " already written. " }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use keys::usage::{Size, Usage};
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::{counted, grouped, name};
 use tokio::time::sleep;
@@ -126,7 +126,7 @@ impl Row {
     }
 }
 
-fn result(usage: &Usage, time: Timestamp) -> Markup {
+fn result(usage: &Usage, time: Timestamp) -> Html {
     let prefix = &usage.prefix.0;
     let total = usage.total;
     let row = |group: &keys::usage::Group| {
@@ -173,7 +173,7 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
     }
 }
 
-fn treemap(rows: &[Row]) -> Markup {
+fn treemap(rows: &[Row]) -> Html {
     // The rest may be the largest.
     let mut rows: Vec<&Row> = rows.iter().collect();
     rows.sort_by(|a, b| b.bytes().total_cmp(&a.bytes()));
@@ -196,7 +196,7 @@ fn treemap(rows: &[Row]) -> Markup {
     }
 }
 
-fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
+fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Html {
     let live = row.size.live_bytes as f64 / row.bytes();
     let room = ((width - 10.0) / 7.9) as usize;
 
@@ -221,7 +221,7 @@ fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
     }
 }
 
-fn table(rows: &[Row]) -> Markup {
+fn table(rows: &[Row]) -> Html {
     let largest = rows.iter().map(Row::bytes).fold(1.0, f64::max);
     let unknown = || "–".to_owned();
 
@@ -278,7 +278,7 @@ pub async fn load(console: &Console) -> Part {
     }
 }
 
-fn callers(load: &Load) -> Markup {
+fn callers(load: &Load) -> Html {
     let unseen = html! {
         @for it in &load.unseen { p.muted { "Not counted: " (it.text()) } }
     };
@@ -302,7 +302,7 @@ fn callers(load: &Load) -> Markup {
     }
 }
 
-fn ranking<N>(heading: &str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> Markup {
+fn ranking<N>(heading: &str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> Html {
     html! {
         table {
             thead { tr { th.grow { (heading) } th.number { "Requests/s" } th.number { "Bytes/s" } } }

@@ -2,7 +2,7 @@
 
 use client::{CallOptions, method, prefix_range_end};
 use keys::{Cluster, Error};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     authpb::{Permission, permission::Type},
     etcdserverpb as pb,
@@ -50,7 +50,7 @@ pub async fn part(console: &Console, params: &Params) -> Part {
     }
 }
 
-async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Result<Markup, Error> {
+async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Result<Html, Error> {
     let call = || CallOptions::with_timeout(*timeout);
     let users = client.call(&method::USER_LIST, call(), pb::AuthUserListRequest {}).await?.users;
     let roles = client.call(&method::ROLE_LIST, call(), pb::AuthRoleListRequest {}).await?.roles;
@@ -86,7 +86,7 @@ async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Resul
     })
 }
 
-fn row<T>(owner: &str, items: &[T], show: impl Fn(&T) -> Markup) -> Markup {
+fn row<T>(owner: &str, items: &[T], show: impl Fn(&T) -> Html) -> Html {
     html! {
         tr {
             td.key { (name(owner)) }
@@ -99,7 +99,7 @@ fn row<T>(owner: &str, items: &[T], show: impl Fn(&T) -> Markup) -> Markup {
     }
 }
 
-fn permission(permission: &Permission) -> Markup {
+fn permission(permission: &Permission) -> Html {
     let start = &permission.key[..];
     let end = &permission.range_end[..];
     let here = &Params::default();

@@ -2,7 +2,7 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 use keys::ChangeKind;
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use terminal::{grouped, line, name};
 
 use crate::link::{KEY_BYTES_MAX, Link};
@@ -46,35 +46,36 @@ impl Icon {
     pub const AGAIN: Icon = Icon("M16.5 10a6.5 6.5 0 1 1-2-4.7M15 2v3.8h-3.8");
 }
 
-impl Render for Icon {
-    fn render(&self) -> Markup {
+impl ToHtml for Icon {
+    fn append_html_to(&self, output: &mut Output) {
         html! { svg.icon viewBox="0 0 20 20" aria-hidden="true" { path d=(self.0) {} } }
+            .append_html_to(output);
     }
 }
 
 /// An element that the script fills from `link`.
-pub fn region(link: &Link, content: Markup) -> Markup {
+pub fn region(link: &Link, content: Html) -> Html {
     html! { div.region data-load=(link) { (content) } }
 }
 
-pub fn loading(what: &str) -> Markup {
+pub fn loading(what: &str) -> Html {
     html! { p.loading role="status" { (what) "…" } }
 }
 
-pub fn notice(tone: Tone, title: &str, body: Markup) -> Markup {
+pub fn notice(tone: Tone, title: &str, body: Html) -> Html {
     html! { div.notice.(tone.class()) { (tone.icon()) div { strong { (title) } " " (body) } } }
 }
 
 /// Stands in for content that does not exist.
-pub fn empty(icon: Icon, title: &str, body: Markup) -> Markup {
+pub fn empty(icon: Icon, title: &str, body: Html) -> Html {
     html! { div.empty { (icon) p { strong { (title) } } div { (body) } } }
 }
 
-pub fn badge(tone: Tone, text: &str) -> Markup {
+pub fn badge(tone: Tone, text: &str) -> Html {
     html! { span.badge.(tone.class()) { (text) } }
 }
 
-pub fn change_badge(kind: ChangeKind) -> Markup {
+pub fn change_badge(kind: ChangeKind) -> Html {
     match kind {
         ChangeKind::Created => badge(Tone::Good, "created"),
         ChangeKind::Changed => badge(Tone::Plain, "changed"),
@@ -83,12 +84,12 @@ pub fn change_badge(kind: ChangeKind) -> Markup {
 }
 
 /// One entry of a `dl`.
-pub fn fact(label: &str, value: impl Render) -> Markup {
+pub fn fact(label: &str, value: impl ToHtml) -> Html {
     html! { div { dt { (label) } dd { (value) } } }
 }
 
 /// A command for a shell, whose arguments are already quoted.
-pub fn command(text: &str) -> Markup {
+pub fn command(text: &str) -> Html {
     html! {
         div.command {
             code { (line(text)) }
@@ -98,12 +99,12 @@ pub fn command(text: &str) -> Markup {
 }
 
 /// A key or a prefix, with a link unless it is too long for one.
-pub fn key_link(key: &[u8], link: impl FnOnce() -> Link) -> Markup {
+pub fn key_link(key: &[u8], link: impl FnOnce() -> Link) -> Html {
     html! { @if key.len() > KEY_BYTES_MAX { span.key { (name(key)) } } @else { a.key href=(link()) { (name(key)) } } }
 }
 
 /// Shows the folders of `path`, each with a link to it.
-pub fn breadcrumbs(path: &[u8], link: impl Fn(&[u8]) -> Link) -> Markup {
+pub fn breadcrumbs(path: &[u8], link: impl Fn(&[u8]) -> Link) -> Html {
     /// Deeper folders are one piece.
     const PIECES_MAX: usize = 12;
 
@@ -122,12 +123,12 @@ pub fn breadcrumbs(path: &[u8], link: impl Fn(&[u8]) -> Link) -> Markup {
 }
 
 /// Hidden fields that send the parameters of `link` with a form.
-pub fn hidden_fields(link: &Link) -> Markup {
+pub fn hidden_fields(link: &Link) -> Html {
     html! { @for (name, value) in link.pairs() { input type="hidden" name=(name) value=(value); } }
 }
 
 /// A thin bar of segments, each with a class and its share of the width.
-pub fn bar(segments: &[(&str, f64)]) -> Markup {
+pub fn bar(segments: &[(&str, f64)]) -> Html {
     let starts = segments.iter().scan(0.0, |sum, (_, share)| Some(std::mem::replace(sum, *sum + share)));
     html! {
         svg.bar aria-hidden="true" {

@@ -7,7 +7,7 @@ use keys::{
     ChangeKind, Error,
     writes::{Question, Write},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::counted;
 
@@ -90,7 +90,7 @@ fn writes_link(params: &Params) -> Link {
 }
 
 /// The past costs the member too much to read unasked.
-fn writes_buttons(params: &Params) -> Markup {
+fn writes_buttons(params: &Params) -> Html {
     html! {
         div.actions {
             button type="button" data-swap=(writes_link(params)) { "Show past changes" }
@@ -143,7 +143,7 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
     })
 }
 
-fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
+fn write_row(console: &Console, write: &Write, params: &Params) -> Html {
     let key = &write.key.0;
     let is_one = write.keys() == 1;
     let counts = [
@@ -197,7 +197,7 @@ pub async fn changes(console: &Console, params: &Params) -> Part {
     Part::from(trouble::explain(console, &error)).then(pause_ms, changes_link(params))
 }
 
-fn table(feed: &Feed, params: &Params) -> Markup {
+fn table(feed: &Feed, params: &Params) -> Html {
     let items = feed.items.borrow();
     if items.is_empty() {
         return empty(

@@ -9,7 +9,7 @@ use keys::{
     Change, ChangeKind, Cluster, Error, Extent, History,
     revival::{Contents, Revival},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::counted;
 
@@ -41,7 +41,7 @@ pub async fn recent(
     cluster: &Cluster,
     key: &[u8],
     params: &Params,
-) -> Result<Markup, Error> {
+) -> Result<Html, Error> {
     let until = params.number("until").unwrap_or(revision(params));
     let history = keys::versions(cluster, key, extent(until), secrets(params)).await?;
     let oldest = history.changes.first().map_or(1, |change| change.revision);
@@ -64,7 +64,7 @@ pub async fn recent(
 }
 
 /// A button that looks for the changes up to `until`, across deletions. That costs the member too much to do unasked.
-pub fn search(params: &Params, until: i64, label: &str) -> Markup {
+pub fn search(params: &Params, until: i64, label: &str) -> Html {
     html! {
         div.region {
             div.actions {
@@ -121,7 +121,7 @@ pub async fn earlier(console: &Console, params: &Params) -> Part {
     })
 }
 
-fn changes(console: &Console, key: &[u8], history: &History, params: &Params) -> Markup {
+fn changes(console: &Console, key: &[u8], history: &History, params: &Params) -> Html {
     html! {
         @if !history.changes.is_empty() {
             ol.history {
@@ -150,7 +150,7 @@ fn changes(console: &Console, key: &[u8], history: &History, params: &Params) ->
     }
 }
 
-fn undo(key: &[u8], change: &Change, history: &History) -> Markup {
+fn undo(key: &[u8], change: &Change, history: &History) -> Html {
     let is_last = history.changes.last().is_some_and(|last| last.revision == change.revision);
     let revival = if is_last { history.revival.as_ref() } else { None };
     let link = |name, target: &[u8], to: i64| Link::to("undo").key(name, target).with("to", to);
@@ -173,7 +173,7 @@ fn undo(key: &[u8], change: &Change, history: &History) -> Markup {
     }
 }
 
-fn difference(change: &Change) -> Markup {
+fn difference(change: &Change) -> Html {
     let Some(put) = &change.version else { return html! {} };
     match &change.difference[..] {
         [] if change.is_value_unchanged => html! { p.muted { "The value is the same as before." } },

@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use keys::{Cluster, Error, Stored};
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 use terminal::grouped;
 
@@ -61,7 +61,7 @@ async fn content(
     key: &[u8],
     stored: Option<&Stored>,
     params: &Params,
-) -> Result<Markup, Error> {
+) -> Result<Html, Error> {
     let shows_history = params.text("tab") == "history";
     let body = match stored {
         Some(_) if shows_history => history::recent(console, cluster, key, params).await?,
@@ -96,7 +96,7 @@ async fn content(
     })
 }
 
-fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
+fn secret_notice(is_hidden: bool, params: &Params) -> Html {
     let switch = |label, shows| {
         html! {
             button type="button" data-swap=(key_part(params).with("secrets", shows)) { (label) }
@@ -117,7 +117,7 @@ fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
     }
 }
 
-fn actions(key: &[u8], exists: bool, revision: i64) -> Markup {
+fn actions(key: &[u8], exists: bool, revision: i64) -> Html {
     html! {
         div.actions {
             @if revision > 0 {
@@ -133,7 +133,7 @@ fn actions(key: &[u8], exists: bool, revision: i64) -> Markup {
     }
 }
 
-fn facts(Stored { version, lease_id, .. }: &Stored, revision: i64) -> Markup {
+fn facts(Stored { version, lease_id, .. }: &Stored, revision: i64) -> Html {
     let lease = html! {
         @if let Some(id) = &version.lease {
             a href=(Link::to("leases").with("from", id)) { code { (id) } }

@@ -2,7 +2,7 @@
 
 use client::{Login, method, prefix_range_end};
 use keys::{Cluster, Entry, Error, ListOptions, Listing, folder_of};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     authpb::permission::Type,
     etcdserverpb::{AuthRoleGetRequest, AuthUserGetRequest},
@@ -96,7 +96,7 @@ fn successor(entry: &Entry) -> Vec<u8> {
     }
 }
 
-fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup {
+fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Html {
     let prefix = &listing.prefix.0;
     let search = params.key("search");
     // The results of a search have no parent in the tree, so they show their whole names.
@@ -138,7 +138,7 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
     }
 }
 
-pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
+pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Html {
     let whole = &entry.name.0;
     let label = html! {
         span.key title=(name(whole)) {
@@ -166,7 +166,7 @@ pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
 }
 
 /// A listing needs the permission for all its keys, so this points to the ranges that the user has.
-async fn refused(cluster: &Cluster, console: &Console, params: &Params) -> Markup {
+async fn refused(cluster: &Cluster, console: &Console, params: &Params) -> Html {
     let grants = readable(cluster, &console.settings.config.login).await.unwrap_or_default();
     let advice = html! {
         @if grants.is_empty() { "Search for a prefix of which this user may read all keys." } @else {

@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use keys::{Stored, Value};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::de::IgnoredAny;
 use terminal::name;
 
@@ -62,7 +62,7 @@ fn formats(key: &[u8], stored: &Stored) -> Vec<Format> {
     }
 }
 
-pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
+pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Html {
     let formats = formats(key, stored);
     let Some(format) = formats.iter().find(|format| format.id() == params.text("as")).or(formats.first())
     else {
@@ -107,7 +107,7 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
     }
 }
 
-fn body(format: Format, stored: &Stored) -> Markup {
+fn body(format: Format, stored: &Stored) -> Html {
     let bytes = stored.bytes.as_deref().unwrap_or_default();
     let json = |text: &str| code::text(syntax::indent_json(text, TEXT_BYTES_MAX).as_bytes(), syntax::json);
 
@@ -130,7 +130,7 @@ fn body(format: Format, stored: &Stored) -> Markup {
 }
 
 /// Like `kubectl get -o yaml`, this leaves out the managed fields.
-fn kubernetes(object: &serde_json::Value) -> Markup {
+fn kubernetes(object: &serde_json::Value) -> Html {
     let mut shown = object.clone();
     if let Some(metadata) = shown["metadata"].as_object_mut() {
         metadata.remove("managedFields");
@@ -167,7 +167,7 @@ fn kubernetes(object: &serde_json::Value) -> Markup {
 }
 
 /// The values of a Secret, without their base64. A hidden value is no base64.
-fn decoded(data: &serde_json::Value) -> Markup {
+fn decoded(data: &serde_json::Value) -> Html {
     let decode = |value: &serde_json::Value| BASE64_STANDARD.decode(value.as_str()?).ok();
     let values = data.as_object().into_iter().flatten().take(LABELS_MAX);
     let values: Vec<_> =

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use doctor::Survey;
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::si_size;
 
 use crate::{
@@ -31,7 +31,7 @@ struct Chart<'a> {
     excuse: &'a str,
 }
 
-pub fn section(series: &Charted, survey: &Survey) -> Markup {
+pub fn section(series: &Charted, survey: &Survey) -> Html {
     let readings = || survey.answering().map(|(_, answer)| &answer.last);
     let quota = readings().filter_map(|reading| reading.quota_bytes()).filter(|bytes| *bytes > 0).min();
     let is_old = survey
@@ -91,7 +91,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 impl Chart<'_> {
-    fn render(&self, points: &[Point], members: &[Trace]) -> Markup {
+    fn render(&self, points: &[Point], members: &[Trace]) -> Html {
         let peak = points
             .iter()
             .flat_map(|point| self.lines.iter().filter_map(|(figure, _)| point.get(*figure)))
@@ -125,7 +125,7 @@ impl Chart<'_> {
         }
     }
 
-    fn plot(&self, points: &[Point], members: &[Trace], top: f64) -> Markup {
+    fn plot(&self, points: &[Point], members: &[Trace], top: f64) -> Html {
         let since = |point: &Point| point.time.duration_since(points[0].time).as_secs_f64();
         let span = points.last().map_or(0.0, since);
         let x = |point: &Point| if span > 0.0 { WIDTH * since(point) / span } else { WIDTH };

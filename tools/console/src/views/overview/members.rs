@@ -7,7 +7,7 @@ use doctor::{
     Report, Survey, backlog, repair_step,
     survey::{Member, Reading},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use notation::{hex, si_size};
 use terminal::{grouped, name};
 
@@ -51,7 +51,7 @@ fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
     Seat { member, role, tone, is_linked: member.reading().map_or(is_heard, Reading::has_leader) }
 }
 
-pub fn section(survey: &Survey, report: &Report) -> Markup {
+pub fn section(survey: &Survey, report: &Report) -> Html {
     let seats: Vec<Seat> =
         survey.members.iter().take(MEMBERS_MAX).map(|member| seat(survey, report, member)).collect();
 
@@ -74,7 +74,7 @@ pub fn section(survey: &Survey, report: &Report) -> Markup {
     }
 }
 
-fn picture(seats: &[Seat]) -> Markup {
+fn picture(seats: &[Seat]) -> Html {
     let count = seats.len();
     let radius = (130.0 / seats.len() as f64).min(23.0);
     let place = |index: usize| {
@@ -129,7 +129,7 @@ fn short(label: &str) -> String {
     }
 }
 
-fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat) -> Markup {
+fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat) -> Html {
     let address = member
         .answer
         .as_ref()
@@ -180,12 +180,12 @@ fn lag(survey: &Survey, member: &Member) -> String {
 }
 
 /// A gauge is red only if the doctor has a finding about it.
-fn gauge(label: &str, words: &str, share: f64, is_found: bool) -> Markup {
+fn gauge(label: &str, words: &str, share: f64, is_found: bool) -> Html {
     let bar = bar(&[(if is_found { "bad" } else { "live" }, share)]);
     html! { div { dt { (label) } dd { (words) } dd.wide { (bar) } } }
 }
 
-fn database(reading: &Reading, is_found: bool) -> Markup {
+fn database(reading: &Reading, is_found: bool) -> Html {
     let size = |bytes: i64| si_size(bytes.unsigned_abs());
     match (reading.file_bytes(), reading.quota_bytes().filter(|quota| *quota > 0)) {
         (Some(file), Some(quota)) => gauge(
@@ -200,7 +200,7 @@ fn database(reading: &Reading, is_found: bool) -> Markup {
 }
 
 /// Only Quorate reports its disks.
-fn disk(reading: &Reading, is_found: bool) -> Markup {
+fn disk(reading: &Reading, is_found: bool) -> Html {
     let Some(disk) = reading.fullest_disk() else { return html! {} };
     let words = format!("{} free, {:.0} %", si_size(disk.free_bytes as u64), disk.free_share * 100.0);
     gauge("Disk", &words, 1.0 - disk.free_share, is_found)
