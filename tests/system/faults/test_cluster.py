@@ -63,6 +63,12 @@ def test_roll(plan, programs):
     plan("roll", "--from", programs.server("previous"), "--to", programs.server("ours"))
 
 
+@pytest.mark.cluster
+def test_roll_to_next_etcd(plan, programs):
+    """A rolling upgrade to etcd 3.8, and back after a downgrade, loses no write under load."""
+    plan("roll", "--from", programs.server("ours"), "--to", programs.server("3.8"))
+
+
 @pytest.mark.fresh
 @pytest.mark.parametrize("name", ["faults", "doctor", "restricted", "damage"])
 def test_new_seed(plan, programs, name):

@@ -413,6 +413,25 @@ pub async fn cluster_version(number: usize) -> Result<String, Failure> {
     version.map(str::to_owned).ok_or_else(|| format!("/version of member {number} is {text}"))
 }
 
+pub async fn wait_for_version(number: usize, release: &str) -> Result<(), Failure> {
+    retry(async || match cluster_version(number).await? {
+        version if version.starts_with(release) => Ok(()),
+        version => Err(format!("member {number} has the cluster version {version}, not {release}")),
+    })
+    .await
+}
+
+/// Repeats `attempt` until it succeeds, for at most [`WAIT_MAX`].
+pub async fn retry<T>(mut attempt: impl AsyncFnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+    let deadline = Instant::now() + WAIT_MAX;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL).await,
+            result => return result,
+        }
+    }
+}
+
 /// Returns a member's hash at `revision`, retrying until the member has applied it.
 pub async fn hash(number: usize, revision: i64) -> Result<pb::HashKvResponse, Failure> {
     let deadline = Instant::now() + WAIT_MAX;

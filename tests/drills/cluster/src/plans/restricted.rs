@@ -3,14 +3,13 @@
 
 use super::users::{at, log_in, make};
 use crate::api::Api;
-use crate::testbed::{POLL, Setup, Testbed, WAIT_MAX, cluster_version};
+use crate::testbed::{Setup, Testbed, retry, wait_for_version};
 use crate::{Failure, absolute};
 use arguments::Arguments;
 use client::method;
 use proto::{authpb, etcdserverpb as pb, etcdserverpb::request_op::Request};
 use seeded::Rng;
 use std::path::{Path, PathBuf};
-use tokio::time::Instant;
 
 const ALL: [usize; 3] = [1, 2, 3];
 /// Each user may read and write the folder of that name, and only write `inbox/`.
@@ -59,7 +58,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 impl Run {
     async fn found(&mut self, release: &str) -> Result<(), Failure> {
         self.testbed.boot().await?;
-        wait_for_version(release).await?;
+        wait_for_version(1, release).await?;
         make(1, "root", "root").await?;
         for user in USERS {
             make(1, user, user).await?;
@@ -143,7 +142,7 @@ impl Run {
             self.swap(number, "3.7").await?;
             compare().await?;
         }
-        wait_for_version("3.7").await?;
+        wait_for_version(1, "3.7").await?;
         // An empty member applies the whole log again, and has never met Go etcd.
         let mut member = self.testbed.member(2);
         member.kill()?;
@@ -261,28 +260,10 @@ fn operation(rng: &mut Rng, user: &str, depth: u32, is_forbidden: &mut bool) -> 
     }
 }
 
-async fn retry<T>(mut attempt: impl AsyncFnMut() -> Result<T, Failure>) -> Result<T, Failure> {
-    let deadline = Instant::now() + WAIT_MAX;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL).await,
-            result => return result,
-        }
-    }
-}
-
 /// A login passes through the log, so the member has then applied all earlier entries.
 async fn session(member: usize, user: &str) -> Result<Api, Failure> {
     let token = retry(async || log_in(member, user, user).await).await;
     Ok(at(member).with_token(token.map_err(|text| format!("login at member {member}: {text}"))?))
-}
-
-async fn wait_for_version(release: &str) -> Result<(), Failure> {
-    retry(async || match cluster_version(1).await? {
-        version if version.starts_with(release) => Ok(()),
-        version => Err(format!("the cluster version is {version}")),
-    })
-    .await
 }
 
 async fn compare() -> Result<(), Failure> {

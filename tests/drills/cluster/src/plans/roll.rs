@@ -1,15 +1,20 @@
 //! Upgrades a cluster under load member by member, and downgrades it again.
 //!
 //! After a member has switched binaries, it is made the leader for a while, so that each binary is tested as the leader
-//! of the other. An [`Audit`] verifies the clients' history after every switch.
+//! of the other. An [`Audit`] verifies the clients' history after every switch. If the upgrade raises the cluster
+//! version, the way back begins with a downgrade request.
 
 use super::faults::with_flags;
+use super::users::at;
 use crate::Failure;
 use crate::audit::Audit;
 use crate::load::{Clock, Load};
-use crate::testbed::{Setup, Testbed};
+use crate::release::Release;
+use crate::testbed::{Setup, Testbed, wait_for_version};
 use arguments::Arguments;
+use client::method;
 use kit::Layout;
+use proto::etcdserverpb as pb;
 use seeded::Rng;
 use std::path::Path;
 
@@ -31,6 +36,9 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     for (round, (number, server)) in (0..).zip(steps) {
         let failed = |text| format!("member {number} to {}: {text}", server.display());
         let load = Load::start(&testbed.numbers(), round, clock, &mut random);
+        if round == MEMBERS as u64 {
+            downgrade(&new, &old).await.map_err(failed)?;
+        }
         exchange(&mut testbed, &load, number, server).await.map_err(failed)?;
         audit.check(&mut testbed, load.stop().await?).await.map_err(failed)?;
     }
@@ -41,6 +49,24 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         "upgraded and downgraded: {} successful operations, none lost, equal hashes at revision {revision}",
         audit.succeeded()
     ))
+}
+
+/// Waits until all members have the cluster version of `new`, and lowers it to that of `old`.
+async fn downgrade(new: &Path, old: &Path) -> Result<(), Failure> {
+    let (high, low) = (Release::of(new)?.to_string(), Release::of(old)?.to_string());
+    wait_for_all(&high).await?;
+    if high != low {
+        let action = pb::downgrade_request::DowngradeAction::Enable.into();
+        at(1).call(&method::DOWNGRADE, pb::DowngradeRequest { action, version: low.clone() }).await?;
+    }
+    wait_for_all(&low).await
+}
+
+async fn wait_for_all(release: &str) -> Result<(), Failure> {
+    for number in 1..=MEMBERS {
+        wait_for_version(number, release).await?;
+    }
+    Ok(())
 }
 
 async fn exchange(testbed: &mut Testbed, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
