@@ -243,8 +243,14 @@ impl Services {
         Ok(())
     }
 
-    /// Releases everything that belongs to a call whose client has disconnected or canceled it.
+    /// Ends a call whose client has disconnected or canceled it.
     fn cancel(&mut self, id: CallId, env: &mut Env<'_>) {
+        self.release(id, env);
+        env.waits.remember_canceled(id);
+    }
+
+    /// Releases everything that a call holds now.
+    fn release(&mut self, id: CallId, env: &mut Env<'_>) {
         let (concurrency, mut keys) = self.concurrency();
         concurrency.abort(id, &status::canceled(), &mut keys, env);
 
@@ -280,6 +286,9 @@ impl Services {
         self.start_deferred_calls(env);
         self.fail_expired(env);
         self.end_expired_streams(env);
+        for id in env.waits.take_canceled() {
+            self.release(id, env);
+        }
         env.backlogs.tick(env.now);
         self.ranges.tick(env);
         self.maintenance.tick(env);

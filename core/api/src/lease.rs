@@ -378,12 +378,15 @@ fn read_time_to_live(
     credentials: Credentials,
     env: &mut Env<'_>,
 ) {
-    let lease = env.member.state().leases().get(request.id);
+    let state = env.member.state();
+    let lease = state.leases().get(request.id);
     let found = lease.and_then(|lease| {
+        let remaining = env.member.remaining(request.id)?;
         Some(pb::LeaseTimeToLiveResponse {
             header: Some(pb::ResponseHeader::default()),
             id: request.id,
-            ttl: env.member.remaining(request.id)?,
+            // After a failed renewal, a gRPC proxy sends this TTL in its place.
+            ttl: if state.moves().has_lease_left(state.leases(), request.id) { 0 } else { remaining },
             granted_ttl: lease.ttl,
             keys: Vec::new(),
         })

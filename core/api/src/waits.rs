@@ -5,6 +5,9 @@
 //! it waits for its read index still runs, although a reader thread skips the job of a canceled call. The exception is
 //! a wait without a server deadline: it might never end, so canceling removes it at once. A waiting read is dropped at
 //! the first tick after its deadline.
+//!
+//! The end of a canceled call's wait can begin a long response, for which the network reports nothing. So
+//! [`Waits::take_canceled`] returns the call, and what it holds is released a second time.
 
 use crate::{
     call_map::{CallMap, KeyedHash},
@@ -17,7 +20,7 @@ use rustc_hash::FxHashMap;
 use slab::Slab;
 use std::{
     cmp::Reverse,
-    collections::{BinaryHeap, VecDeque},
+    collections::{BTreeSet, BinaryHeap, VecDeque},
 };
 use units::{Index, Time};
 
@@ -136,6 +139,8 @@ pub struct Waits {
     /// The waiting calls that have no server-side deadline. They must be removed when the client cancels, because no timeout
     /// would remove them.
     unbounded: CallMap<Ticket>,
+    /// The canceled calls that may still be waiting. They are looked for at a tick, which spares each request an entry in `unbounded`.
+    canceled: BTreeSet<CallId>,
     server_timers: [VecDeque<(Time, Ticket)>; TIMER_QUEUES],
     client_timers: BinaryHeap<Reverse<(Time, Ticket)>>,
     /// The calls that wait for the applied index to reach some value, each with that value, oldest first.
@@ -300,6 +305,28 @@ impl Waits {
             self.proposals.failed += 1;
         }
         Some(wait)
+    }
+
+    pub fn remember_canceled(&mut self, id: CallId) {
+        if !self.is_empty() {
+            self.canceled.insert(id);
+        }
+    }
+
+    /// Removes and returns the remembered calls, except those that still wait with a server deadline.
+    pub fn take_canceled(&mut self) -> BTreeSet<CallId> {
+        let mut ended = std::mem::take(&mut self.canceled);
+        if !ended.is_empty() {
+            for (_, wait) in &self.slots {
+                if let Requester::Client(id) = wait.requester
+                    && !self.unbounded.contains_key(&id)
+                    && ended.remove(&id)
+                {
+                    self.canceled.insert(id);
+                }
+            }
+        }
+        ended
     }
 
     pub fn take_expired(&mut self, now: Time) -> Vec<Expired> {

@@ -84,6 +84,7 @@ pub struct Links {
     driver: InlineDriver,
     links: Vec<Link>,
     unread: BTreeSet<CallId>,
+    canceled: BTreeSet<CallId>,
 }
 
 impl Links {
@@ -108,6 +109,7 @@ impl Links {
             driver: InlineDriver::new(committer, Time(1)),
             links: Vec::new(),
             unread: BTreeSet::new(),
+            canceled: BTreeSet::new(),
             budget,
         }
     }
@@ -176,7 +178,10 @@ impl Links {
         self.driver.outputs.extend(self.held_jobs.take().unwrap_or_default());
     }
 
+    /// Like the network, the link drops the rest of the response, and reports nothing more about it.
     pub fn cancel(&mut self, id: CallId) {
+        self.canceled.insert(id);
+        self.links[id.connection as usize].queue.retain(|queued| queued.id != id);
         self.driver.client_events.push(Event::Closed { id });
     }
 
@@ -225,6 +230,9 @@ impl Links {
         }
         self.driver.run_jobs().unwrap();
         self.driver.responses.drain(|id, part, message| {
+            if self.canceled.contains(&id) {
+                return;
+            }
             let shared = if let ResponsePart::Shared(bytes) = &part { Some(bytes.clone()) } else { None };
             let bytes = shared.as_ref().map_or(message, |bytes| bytes);
             self.outputs.get_mut(&id).unwrap().push(&part, bytes);

@@ -290,6 +290,23 @@ fn a_list_beyond_the_budget_may_take_minutes_unless_its_client_stops() {
     links.finish::<()>(stopped, 100_000).unwrap_err();
 }
 
+#[test]
+fn a_call_that_is_canceled_before_its_response_begins_holds_nothing() {
+    let mut links = start(8 << 20);
+    fill(&mut links, "list", 20_000, 300);
+    let client = links.connect(FAST);
+    let pb::RangeRequest { key, range_end, .. } = list("list");
+    let calls = [
+        links.call(client, Rpc::Range, &list("list")),
+        links.call(client, Rpc::RangeStream, &list("list")),
+        links.call(client, Rpc::DeleteRange, &pb::DeleteRangeRequest { key, range_end, prev_kv: true }),
+    ];
+    calls.into_iter().for_each(|call| links.cancel(call));
+    links.run(1000);
+    assert!(links.server.api().is_idle());
+    assert_eq!(links.budget.used(), links.budget.used_for(Purpose::Requests));
+}
+
 /// Clients come, change their speed, stop and cancel at random. Once all read again, all work must end.
 #[test]
 fn no_mix_of_clients_leaves_work_waiting() {

@@ -196,6 +196,18 @@ fn a_moved_lease_costs_no_other_on_its_stream() {
 }
 
 #[test]
+fn a_moved_lease_has_no_time_to_live() {
+    for (stage, has_time) in [(Stage::Fenced, true), (Stage::Moved, false)] {
+        let mut cluster = leased(100);
+        set(&mut cluster, stage);
+        let request = pb::LeaseTimeToLiveRequest { id: LEASE, keys: true }.encode_to_vec();
+        let call = cluster.send(FOLLOWER, "root", "LeaseTimeToLive", request);
+        let lease = cluster.response::<pb::LeaseTimeToLiveResponse>(call).unwrap();
+        assert_eq!((lease.ttl > 0, lease.granted_ttl, lease.keys.len()), (has_time, 100, 1));
+    }
+}
+
+#[test]
 fn a_mirror_with_the_same_revisions_does_not_obey_a_rule() {
     let [source, mirror] = &mut [leased(100), leased(100)];
     set(source, Stage::Moved);

@@ -124,6 +124,11 @@ impl Moves {
         self.closing_lease(leases, id).map_or(Ok(()), |found| Err(found.refusal()))
     }
 
+    /// True if the lease now lives in another cluster, and only waits for its end here.
+    pub fn has_lease_left(&self, leases: &Leases, id: i64) -> bool {
+        self.check_renewal(leases, id).is_err() && self.freezing_lease(leases, id).is_none()
+    }
+
     /// Checks the revocation of a lease, before it is proposed.
     pub fn check_revocation(&self, leases: &Leases, id: i64) -> Result<(), Reject> {
         self.refusing_revocation(leases, id, Scope::Closed).map_or(Ok(()), |found| Err(found.refusal()))
