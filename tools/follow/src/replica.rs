@@ -17,9 +17,9 @@ use crate::{CHECKSUM_BYTES, Error, Hash, Scratch, commits::Commits, snapshot};
 
 /// The open batch is committed at this many changes, or when its entries fill a member's batch or a step of [`Scratch`].
 const BATCH_CHANGES: usize = 50_000;
-/// A compaction takes effect at once, but its rows are deleted only after the database has grown by a quarter, and by this many
-/// bytes. Each pass walks the whole index, and does the work of all compactions before it.
-const GROWTH_BYTES_MIN: u64 = 32 << 20;
+/// A compaction takes effect at once, but each pass that deletes rows walks the whole index. So a pass waits until the entries
+/// since the last one amount to this part of the database. The copy gets larger than the member's by as much, and must fit its quota.
+const GROWTH_DIVISOR: u64 = 32;
 /// Bytes read at a time for the checksum.
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -146,13 +146,14 @@ impl Replica {
     }
 
     /// Turns the replica into a source of a restore, with the index that it has. The working copy must outlive that.
-    /// The last compactions are left to the restored member, which compacts all history.
     pub fn into_remains(self) -> Result<(Remains, Scratch), Error> {
         let (scratch, committer, state) = self.settle()?;
         Ok((Remains::of_database(committer.into_verified(), state), scratch))
     }
 
-    fn settle(self) -> Result<(Scratch, Committer, State), Error> {
+    /// Finishes the compactions too, because their rows would count against the restored member's quota.
+    fn settle(mut self) -> Result<(Scratch, Committer, State), Error> {
+        compact(&mut self.state, &mut self.commits).map_err(|error| self.failed(error))?;
         let Replica { scratch, commits, mut state, .. } = self;
         // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
         if let Some(target) = state.storage_target() {
@@ -162,8 +163,7 @@ impl Replica {
         Ok((scratch, committer, state))
     }
 
-    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
-        compact(&mut self.state, &mut self.commits).map_err(|error| self.failed(error))?;
+    fn finish(self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
         let (scratch, mut committer, _) = self.settle()?;
 
         let mut buffer = backend::Buffer::new(committer.reader());
@@ -192,7 +192,7 @@ impl Replica {
         }
         self.grown_bytes += entry.data().len() as u64;
         if matches!(applied.effect, Some(Effect::Compaction { .. }))
-            && self.grown_bytes >= GROWTH_BYTES_MIN.max(self.state.read_tx().size_in_use() / 4)
+            && self.grown_bytes >= self.state.read_tx().size_in_use() / GROWTH_DIVISOR
         {
             self.grown_bytes = 0;
             compact(&mut self.state, &mut self.commits)?;
@@ -281,6 +281,28 @@ mod tests {
     use super::*;
     use proto::{Message as _, etcdserverpb as pb};
     use units::Term;
+
+    #[test]
+    fn compactions_keep_the_copy_as_small_as_the_member() {
+        let mut replica = Replica::open_database(Scratch::new(&std::env::temp_dir()).unwrap()).unwrap();
+        for id in 1..=3000 {
+            let mut request = pb::InternalRaftRequest { id, ..Default::default() };
+            if id % 100 == 0 {
+                request.compaction =
+                    Some(pb::CompactionRequest { revision: replica.revision(), physical: false });
+            } else {
+                let (key, value) = (format!("{}", id % 1000).into(), vec![7; 8000].into());
+                request.put = Some(pb::PutRequest { key, value, ..Default::default() });
+            }
+            let entry =
+                Entry::new(EntryType::EntryNormal, Term(2), Index(id), request.encode_to_vec().into());
+            replica.apply(&entry, ApplyChecks::All).unwrap();
+        }
+
+        // The live keys have 8 MB, and all revisions 24 MB.
+        let bytes = replica.into_snapshot().unwrap().file.metadata().unwrap().len();
+        assert!(bytes < 12_000_000, "{bytes}");
+    }
 
     #[test]
     fn the_hash_of_a_store_without_keys_is_that_of_a_finished_compaction() {
