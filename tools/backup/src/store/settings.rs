@@ -63,6 +63,8 @@ const URL_PART_VARIABLES: [&str; 5] = [
     "AZURE_TENANT_ID",
 ];
 
+type Variables = BTreeMap<String, String>;
+
 pub trait Bucket: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
@@ -110,7 +112,7 @@ const PROVIDERS: [Provider; 3] = [
 #[derive(Clone)]
 pub struct Settings {
     pub scheme: &'static str,
-    pub variables: BTreeMap<String, String>,
+    pub variables: Variables,
     pub retry: RetryConfig,
 }
 
@@ -123,18 +125,34 @@ impl Provider {
 
     /// Keeps this cloud's variables. An empty one counts as unset. A Kubernetes secret that was made from a file often
     /// ends with a newline.
-    fn select(&self, all: impl IntoIterator<Item = (String, String)>) -> BTreeMap<String, String> {
+    fn select(&self, all: impl IntoIterator<Item = (String, String)>) -> Variables {
         let trimmed = all.into_iter().map(|(name, value)| (name, value.trim().to_owned()));
         trimmed.filter(|(name, value)| name.starts_with(self.prefix) && !value.is_empty()).collect()
     }
 
-    fn exported(&self) -> BTreeMap<String, String> {
+    fn exported(&self) -> Variables {
         let text = |text: OsString| text.to_string_lossy().into_owned();
         self.select(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
 
-    fn has_credentials(&self, variables: &BTreeMap<String, String>) -> bool {
+    fn has_credentials(&self, variables: &Variables) -> bool {
         self.credentials.iter().any(|names| names.iter().all(|name| variables.contains_key(*name)))
+    }
+
+    fn is_credential(&self, name: &str) -> bool {
+        is_secret(name) || self.credentials.iter().any(|names| names.contains(&name))
+    }
+
+    /// Adds the `agent`'s endpoint and other settings to the caller's credentials, unless the caller has an endpoint too.
+    fn complete(&self, own: Variables, agent: &Variables) -> Variables {
+        if URL_VARIABLES.iter().any(|name| own.contains_key(*name)) {
+            return own;
+        }
+        self.select(agent.clone())
+            .into_iter()
+            .filter(|(name, _)| !self.is_credential(name))
+            .chain(own)
+            .collect()
     }
 
     fn lack_of_credentials(&self) -> String {
@@ -159,10 +177,9 @@ pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<Settings, String
                 _ => key.parse::<AzureConfigKey>().is_ok(),
             }
     };
-    let is_credential = |name: &str| is_secret(name) || provider.credentials.concat().contains(&name);
 
     let mut variables = provider.exported();
-    variables.retain(|name, _| is_read(name) && !(may_ask_instance && is_credential(name)));
+    variables.retain(|name, _| is_read(name) && !(may_ask_instance && provider.is_credential(name)));
     if !may_ask_instance && !provider.has_credentials(&variables) {
         return Err(provider.lack_of_credentials());
     }
@@ -170,8 +187,8 @@ pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<Settings, String
 }
 
 impl Settings {
-    /// Takes all settings from one side, so that nobody's credentials go to the other's endpoint. The `agent` comes first if
-    /// the location came from its file, and otherwise only if the caller's settings are incomplete.
+    /// Exported credentials come first. The `agent`'s go only to its own endpoint. They come before the caller's profile if
+    /// the location came from the agent's file.
     pub fn read(scheme: &str, may_ask_instance: bool, agent: Option<&Agent>) -> Result<Settings, String> {
         let provider = Provider::find(scheme)?;
         let of_caller = || Settings::of(&provider, provider.exported(), may_ask_instance);
@@ -186,16 +203,17 @@ impl Settings {
                 .inspect(|_| agent.announce())
         };
         match agent.is_in_use() {
+            true if provider.has_credentials(&provider.exported()) => Settings::of(
+                &provider,
+                provider.complete(provider.exported(), agent.variables()),
+                may_ask_instance,
+            ),
             true => of_agent().unwrap_or_else(of_caller),
             false => of_caller().or_else(|error| of_agent().unwrap_or(Err(error))),
         }
     }
 
-    fn of(
-        provider: &Provider,
-        variables: BTreeMap<String, String>,
-        may_ask_instance: bool,
-    ) -> Result<Settings, String> {
+    fn of(provider: &Provider, variables: Variables, may_ask_instance: bool) -> Result<Settings, String> {
         let Provider { scheme, credentials, .. } = *provider;
         let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
@@ -394,4 +412,27 @@ fn unreadable(variable: &str, error: &std::io::Error) -> String {
 
 fn boxed(store: impl Bucket) -> Box<dyn Bucket> {
     Box::new(store)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variables(text: &str) -> Variables {
+        text.split(' ')
+            .map(|pair| pair.split_once('=').unwrap())
+            .map(|(n, v)| (format!("AWS_{n}"), v.into()))
+            .collect()
+    }
+
+    #[test]
+    fn exported_keys_replace_all_credentials_of_the_agent() {
+        let s3 = Provider::find("s3").unwrap();
+        let agent =
+            variables("ACCESS_KEY_ID=old SECRET_ACCESS_KEY=old SESSION_TOKEN=old ENDPOINT_URL_S3=store");
+        let keys = "ACCESS_KEY_ID=new SECRET_ACCESS_KEY=new";
+        assert_eq!(s3.complete(variables(keys), &agent), variables(&format!("{keys} ENDPOINT_URL_S3=store")));
+        let elsewhere = variables(&format!("{keys} ENDPOINT_URL=other"));
+        assert_eq!(s3.complete(elsewhere.clone(), &agent), elsewhere);
+    }
 }
