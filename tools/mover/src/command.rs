@@ -17,10 +17,9 @@ use session::{
     confirm::{Confirmation, confirm},
 };
 use terminal::{Progress, argument, name};
-use tokio::task::JoinHandle;
 
 use crate::{
-    operator::Operator,
+    operator::{Answer, Operator},
     party::Party,
     steps::{Mover, PAUSE_MAX, no_move},
 };
@@ -31,16 +30,16 @@ pub static COMMAND: Command<()> = Command {
            If the command is interrupted, run it again, or add --abort. Later, --finish deletes the source's keys.\n\
            The connection flags are those of the source. The command needs the role root in both clusters.\n",
     example: "  quorate move /tenants/shop/ --to https://b1:2379,https://b2:2379 --dest-secret-file b.secret\n  \
-              quorate move /tenants/shop/ --finish",
+              quorate move /tenants/shop/ --finish --dest-secret-file b.secret",
     positional: Positional::Exactly(1),
     ..Command::leaf("move PREFIX", "Moves a key prefix to another cluster while its clients run", &FLAGS, ())
 };
 
 static FLAGS: [Flag; 10] = [
     Flag::new("to", Kind::Strings, "", "endpoints of the target; by default those of the unfinished move"),
-    Flag::bool("yes", "switch without asking"),
+    Flag::bool("yes", "answer yes to each question"),
     Flag::bool("abort", "give the move up, and delete the copy; possible until the target serves"),
-    Flag::bool("finish", "delete the source's keys after the switch; with --to, check the target first"),
+    Flag::bool("finish", "delete the source's keys after the switch, if the target still has them"),
     Flag::string(
         "dest-secret-file",
         "",
@@ -73,8 +72,8 @@ impl Operator for Terminal {
         Progress::count(label, total)
     }
 
-    fn ask(&self) -> JoinHandle<Result<bool, Failure>> {
-        tokio::task::spawn_blocking(|| confirm("Switch to the target now?", Confirmation::Ask))
+    fn ask(&self, question: &'static str) -> Answer {
+        tokio::task::spawn_blocking(move || confirm(question, Confirmation::Ask))
     }
 }
 
@@ -107,7 +106,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let target = target_endpoints(&source, &run.flags).await?;
         let mover = Mover {
             source: &source,
-            target: target.map(|endpoints| session.destination(&run.flags, endpoints)).transpose()?,
+            target: session.destination(&run.flags, target)?,
             operator: &Terminal(Shell::of_caller(&run.flags)),
             has_begun: Cell::new(false),
             is_switching: Cell::new(false),
@@ -133,20 +132,20 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     })
 }
 
-/// Returns `None` for `--finish` without `--to`.
-async fn target_endpoints(source: &Party, flags: &Flags) -> Result<Option<Vec<String>>, Failure> {
+async fn target_endpoints(source: &Party, flags: &Flags) -> Result<Vec<String>, Failure> {
     let split =
         |list: &str| notation::items(&session::without_logins(list)).map(|it| it.trim().to_owned()).collect();
     let given = flags.strings("to").join(",");
-    if !given.is_empty() || flags.bool("finish") {
-        return Ok((!given.is_empty()).then(|| split(&given)));
+    if !given.is_empty() {
+        return Ok(split(&given));
     }
 
     let rules = source.rules().await.map_err(refused)?;
     let found = rules.moves.get(Side::Source, &source.prefix);
-    match found.filter(|found| found.rule.stage.is_unfinished() || flags.bool("abort")) {
-        Some(found) => Ok(Some(split(&found.rule.endpoints))),
-        None if flags.bool("abort") => Err(refused(no_move(source))),
+    let is_ending = flags.bool("abort") || flags.bool("finish");
+    match found.filter(|found| found.rule.stage.is_unfinished() || is_ending) {
+        Some(found) => Ok(split(&found.rule.endpoints)),
+        None if is_ending => Err(refused(no_move(source))),
         None => {
             Err(bad_args(format!("{} has no unfinished move; name a target with --to", name(&source.prefix))))
         }
@@ -184,7 +183,15 @@ async fn advise_finish(source: &Party, flags: &Flags) -> Outcome {
     let Ok(rules) = source.rules().await else { return Ok(()) };
     if rules.moves.get(Side::Source, &source.prefix).is_some_and(|found| found.rule.stage != Stage::Finished)
     {
-        let command = Shell::of_caller(flags).again("quorate move --finish");
+        let mut command = Shell::of_caller(flags).again("quorate move --finish");
+        for name in ["dest-secret-file", "dest-cacert", "dest-cert", "dest-key", "dest-user"] {
+            let value = flags.string(name);
+            // A password is never copied.
+            let value = value.split_once(':').filter(|_| name == "dest-user").map_or(value, |(user, _)| user);
+            if !value.is_empty() {
+                command += &format!(" --{name} {}", argument(value));
+            }
+        }
         write_line(&format!(
             "To delete the source's keys later, run: {command} -- {}",
             argument(&source.prefix)

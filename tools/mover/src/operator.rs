@@ -3,6 +3,8 @@
 use cobra::exit::Failure;
 use tokio::task::JoinHandle;
 
+pub type Answer = JoinHandle<Result<bool, Failure>>;
+
 /// All texts are escaped for a terminal.
 pub trait Operator {
     fn tell(&self, line: &str);
@@ -15,6 +17,6 @@ pub trait Operator {
     /// Returns the line that counts the keys of a long step.
     fn progress(&self, label: &'static str, total: u64) -> terminal::Progress;
 
-    /// Asks whether to switch. The copy goes on until the task has ended.
-    fn ask(&self) -> JoinHandle<Result<bool, Failure>>;
+    /// Asks in a task of its own, so that a copy can go on meanwhile.
+    fn ask(&self, question: &'static str) -> Answer;
 }

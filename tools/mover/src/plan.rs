@@ -26,6 +26,29 @@ pub const HEADROOM: i64 = 1_000_000_000;
 /// A database takes up to this percentage of the bytes that etcd's estimate gives its keys.
 const STORED_PERCENT: u64 = 125;
 
+/// Who can use the prefix at the target. Users and roles do not move.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    AsBefore,
+    /// Only the source has authentication.
+    Anyone,
+    OnlyRoot,
+}
+
+impl Access {
+    fn warning(self, prefix: &str) -> Option<String> {
+        match self {
+            Access::AsBefore => None,
+            Access::Anyone => Some(format!(
+                "The target has no authentication, so anyone can read and write {prefix} there."
+            )),
+            Access::OnlyRoot => Some(format!(
+                "No role of the target but root covers {prefix}. Add the users and roles of its clients before the switch."
+            )),
+        }
+    }
+}
+
 /// Refuses a prefix that has left this cluster, or overlaps with another unfinished move. `id` is that of this move.
 pub fn check_rules(party: &Party, rules: &Rules, id: u64) -> Result<()> {
     let Party { side, prefix, .. } = party;
@@ -96,7 +119,12 @@ pub async fn check_members(source: &Party, target: &Party) -> Result<(Sizes, Vec
 }
 
 /// Reads the whole prefix, checks that the target can take it, and tells the operator what will happen.
-pub async fn present(source: &Party, target: &Party, moves: &Moves, operator: &dyn Operator) -> Result<()> {
+pub async fn present(
+    source: &Party,
+    target: &Party,
+    moves: &Moves,
+    operator: &dyn Operator,
+) -> Result<Access> {
     let (sizes, members) = check_members(source, target).await?;
     let (total, existing) = try_join!(source.count(), target.count())?;
     let prefix = name(&source.prefix);
@@ -139,7 +167,7 @@ pub async fn present(source: &Party, target: &Party, moves: &Moves, operator: &d
     room.lack("the move")
         .map_or(Ok(()), |lack| Err(Error::Refused(format!("the target cannot take {prefix}. {lack}"))))?;
     check_lease_ids(source, target, &leases).await?;
-    let warning = check_roles(source, target).await?;
+    let access = check_roles(source, target).await?;
 
     operator.tell(&format!(
         "Plan: move {prefix} from {} to {}.\n  \
@@ -162,8 +190,8 @@ pub async fn present(source: &Party, target: &Party, moves: &Moves, operator: &d
     if !source.prefix.ends_with(b"/") {
         operator.warn(&format!("{prefix} does not end with a slash, so it also covers every longer name."));
     }
-    warning.iter().for_each(|warning| operator.warn(warning));
-    Ok(())
+    access.warning(&prefix).inspect(|warning| operator.warn(warning));
+    Ok(access)
 }
 
 fn check_quota(members: &[Report], needed: u64) -> Result<()> {
@@ -193,18 +221,15 @@ async fn check_lease_ids(source: &Party, target: &Party, ids: &BTreeSet<i64>) ->
     Ok(())
 }
 
-/// Users and roles do not move. Returns a warning if the prefix's clients may be locked out, or its keys be open to anyone.
-async fn check_roles(source: &Party, target: &Party) -> Result<Option<String>> {
+async fn check_roles(source: &Party, target: &Party) -> Result<Access> {
     let has_auth =
         async |party: &Party| Ok(party.call(&method::AUTH_STATUS, pb::AuthStatusRequest {}).await?.enabled);
     let (had_auth, has_auth): (bool, bool) = try_join!(has_auth(source), has_auth(target))?;
-    let (prefix, range) = (name(&source.prefix), source.range());
     if !has_auth {
-        return Ok(had_auth.then(|| {
-            format!("The target has no authentication, so anyone can read and write {prefix} there.")
-        }));
+        return Ok(if had_auth { Access::Anyone } else { Access::AsBefore });
     }
 
+    let range = source.range();
     for role in target.call(&method::ROLE_LIST, pb::AuthRoleListRequest {}).await?.roles {
         let found = target.call(&method::ROLE_GET, pb::AuthRoleGetRequest { role: role.clone() }).await?;
         let covers = |permission: proto::authpb::Permission| {
@@ -215,10 +240,8 @@ async fn check_roles(source: &Party, target: &Party) -> Result<Option<String>> {
             is_writable && allowed.key <= range.key && reaches
         };
         if role != state::auth::ROOT && found.perm.into_iter().any(covers) {
-            return Ok(None);
+            return Ok(Access::AsBefore);
         }
     }
-    Ok(Some(format!(
-        "No role of the target but root covers {prefix}. Add the users and roles of its clients before the switch."
-    )))
+    Ok(Access::OnlyRoot)
 }

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::{
     copier::{Copier, difference},
     error::{Error, RESTORED, Result, noun},
-    operator::Operator,
+    operator::{Answer, Operator},
     party::{Claim, Held, Party, Rules, delete, leases_of},
     plan,
     rounds::{Rounds, is_outgrown},
@@ -42,8 +42,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Mover<'a> {
     pub source: &'a Party,
-    /// The target's settings. `--finish` does without, and `--abort` connects only when it must.
-    pub target: Option<Config>,
+    /// The target's settings. `--abort` connects only when it must.
+    pub target: Config,
     pub operator: &'a dyn Operator,
     /// True once a rule shows the move. Until then, an error is not worth another attempt.
     pub has_begun: Cell<bool>,
@@ -71,7 +71,7 @@ impl Mover<'_> {
     }
 
     async fn connect_target(&self) -> Result<Party> {
-        let config = self.target.clone().expect("only --finish has no target");
+        let config = self.target.clone();
         Party::connect(Side::Target, self.source.prefix.clone(), config, self.source.cluster.timeout).await
     }
 
@@ -170,7 +170,11 @@ impl Mover<'_> {
                 return Err(mismatch(found, None));
             }
             let base = plan::choose_base(ours, theirs)?;
-            plan::present(source, target, &ours.moves, self.operator).await?;
+            let access = plan::present(source, target, &ours.moves, self.operator).await?;
+            // An abort cannot take the copy back, because it stays in the target's history.
+            if access == plan::Access::Anyone {
+                self.confirm("Copy the keys there anyway?").await?;
+            }
             self.has_begun.set(true);
             let from = begin().await?;
             let rule = Rule { id, stage: Stage::Arriving, endpoints: source.endpoints(), base, created: 0 };
@@ -220,16 +224,14 @@ impl Mover<'_> {
             return Ok(());
         }
 
-        let answer = self.operator.ask();
+        let answer = self.operator.ask("Switch to the target now?");
         let mut followed = Ok(0);
         // After an error, the question still has the terminal.
         while !answer.is_finished() && followed.is_ok() {
             followed = rounds.next(0).await;
             sleep(POLL_PAUSE).await;
         }
-        if !matches!(answer.await, Ok(Ok(true))) {
-            return Err(Error::Refused("the answer was not \"y\". In a script, add --yes".into()));
-        }
+        require_yes(answer).await?;
         self.is_confirmed.set(true);
         followed.map(drop)
     }
@@ -332,13 +334,7 @@ impl Mover<'_> {
             ));
             return self.settle(source).await;
         }
-        if self.target.is_some() {
-            let theirs = self.connect_target().await?.rules().await?;
-            let arrived = self.arrival(&theirs, found.rule.id).map(|it| it.rule.stage);
-            if arrived != Some(Stage::Arrived) {
-                return Err(mismatch(found, arrived));
-            }
-        }
+        self.check_arrived(found).await?;
 
         let reports: Vec<Report> =
             source.reports().await?.answers.into_iter().map(|(_, report)| report).collect();
@@ -351,6 +347,32 @@ impl Mover<'_> {
             "Finished. The source has no keys under {prefix}; its next compaction frees their space."
         ));
         self.settle(source).await
+    }
+
+    /// Refuses if the target was restored to a time before the move. If it cannot be asked, the operator decides.
+    async fn check_arrived(&self, departure: &Move) -> Result<()> {
+        match async { self.connect_target().await?.rules().await }.await {
+            Ok(theirs) => {
+                let arrival = theirs.moves.get(Side::Target, &self.source.prefix);
+                match arrival.filter(|it| it.rule.id == departure.rule.id).map(|it| it.rule.stage) {
+                    Some(Stage::Arrived) => Ok(()),
+                    stage => Err(mismatch(departure, stage)),
+                }
+            }
+            Err(error) => {
+                self.operator.warn(&format!("Cannot check that the target still has the keys: {error}"));
+                self.confirm("Delete the source's keys anyway?").await?;
+                self.is_confirmed.set(true);
+                Ok(())
+            }
+        }
+    }
+
+    async fn confirm(&self, question: &'static str) -> Result<()> {
+        match self.is_confirmed.get() {
+            true => Ok(()),
+            false => require_yes(self.operator.ask(question)).await,
+        }
     }
 
     /// Deletes the prefix's keys and leases, a page at a time. The source's leases go first, since one without keys can be renewed.
@@ -421,6 +443,13 @@ impl Mover<'_> {
             "the move cannot be aborted, because the target serves the prefix. To move it back, run this with each cluster's login:\n  {}",
             commands.join("\n  ")
         ))
+    }
+}
+
+async fn require_yes(answer: Answer) -> Result<()> {
+    match answer.await {
+        Ok(Ok(true)) => Ok(()),
+        _ => Err(Error::Refused("the answer was not \"y\". In a script, add --yes".into())),
     }
 }
 

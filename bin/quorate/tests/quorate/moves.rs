@@ -114,7 +114,34 @@ fn the_target_has_its_own_login() {
     b.prepare(&["user add root:secret", "auth enable"]);
     let line = format!("move /t/ --yes --to {} @1", endpoint(&b));
     a.expect(&line, 1, "the target's login has the flags --dest-");
-    a.expect(&format!("{line} --dest-user root:secret"), 0, "No role of the target but root covers /t/");
+    let printed =
+        a.expect(&format!("{line} --dest-user root:secret"), 0, "No role of the target but root covers /t/");
+    assert!(printed.contains(" --dest-user root -- /t/"), "{printed}");
+}
+
+#[test]
+fn protected_keys_reach_an_open_target_only_after_a_yes() {
+    let (a, b) = (Site::new(1, "--bcrypt-cost 4"), Site::new(1, ""));
+    a.prepare(&["put /t/k v", "user add root:secret", "auth enable"]);
+    let line = format!("move /t/ --user root:secret --to {} @1", endpoint(&b));
+    a.expect(&line, 1, "The target has no authentication");
+    assert_eq!(b.revision(1), 1);
+    a.expect(&format!("{line} --yes"), 0, "The target serves /t/");
+}
+
+#[test]
+fn the_source_keeps_its_keys_unless_the_target_has_them() {
+    let (a, b) = (Site::new(1, ""), Site::new(1, "--bcrypt-cost 4"));
+    a.prepare(&["put /t/k v"]);
+    a.expect(&format!("move /t/ --yes --to {} @1", endpoint(&b)), 0, "The target serves /t/");
+    // This is the state of a target that was restored to a time before the move.
+    b.prepare(&["del /t/k", "del quorate/moves/in//t/"]);
+    a.expect("move /t/ --finish --yes @1", 1, "restored");
+
+    b.prepare(&["user add root:secret", "auth enable"]);
+    a.expect("move /t/ --finish @1", 1, "Cannot check that the target still has the keys");
+    a.expect("get / --prefix @1", 0, "/t/k");
+    a.expect("move /t/ --finish --yes @1", 0, "Finished");
 }
 
 #[test]
