@@ -76,11 +76,11 @@ pub fn wait(config: &Config) {
     let is_dead_mount = dir.layout.data_dir().metadata().is_ok_and(|it| it.nlink() == 0);
     let mut pages = if is_dead_mount { None } else { WaitingPages::after_loss(config) };
 
-    // `kubeadm reset` may take longer than a minute, but it has stopped the kubelet and its probes before.
+    // `kubeadm reset` may take longer than a minute, but it has stopped the kubelet and its probes before. Its API server goes on dialling.
     let mut is_watched = pages.is_none() || config.listen.metrics_urls.is_empty();
     while !is_watched || began.elapsed() < STOP_WITHIN {
         match pages.as_mut().map(|pages| pages.serve(SETTLE, None, REASON)) {
-            Some(Ok(has_requests)) => is_watched |= has_requests,
+            Some(Ok(was_probed)) => is_watched |= was_probed,
             Some(Err(_)) | None => thread::sleep(SETTLE),
         }
         exit_if_files();

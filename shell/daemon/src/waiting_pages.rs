@@ -76,30 +76,32 @@ impl WaitingPages {
         self.server.waker()
     }
 
-    /// Waits for requests for at most `timeout`, and answers them. `kind` is `None` after a loss. Returns true if there was a request.
+    /// Waits for requests for at most `timeout`, and answers them. `kind` is `None` after a loss. Returns true if there was a probe or a scrape.
     pub fn serve(&mut self, timeout: Duration, kind: Option<WaitKind>, reason: &str) -> io::Result<bool> {
         let mut events = Vec::new();
         self.server.poll(Some(timeout), &mut events)?;
 
         let mut outbox = Outbox::new(1);
-        let mut has_requests = false;
+        let mut is_watched = false;
         for event in events {
             if let Event::Http { id, request, .. } = event {
-                has_requests = true;
                 match self.respond(&request, kind, reason) {
                     // Clients of the JSON gateway, such as Patroni, try another member only after a broken connection.
                     response if kind.is_none() && response.status == 404 => {
                         outbox.push(id, ResponsePart::HttpOpen(Box::new(text_error(503, reason))));
                         outbox.push(id, ResponsePart::HttpAbort);
                     }
-                    response => outbox.http(id, response),
+                    response => {
+                        is_watched = true;
+                        outbox.http(id, response);
+                    }
                 }
             }
         }
 
         self.server.deliver(&mut outbox);
         self.server.flush();
-        Ok(has_requests)
+        Ok(is_watched)
     }
 
     fn respond(&self, request: &HttpRequest, kind: Option<WaitKind>, reason: &str) -> HttpResponse {

@@ -1,7 +1,12 @@
 //! A member whose files are deleted, moved or replaced.
 
 use crate::{Member, Signal, Start, etcd, flags, free_ports, url};
-use std::{fs, io, path::Path};
+use std::{
+    fs,
+    io::{self, Write},
+    net::TcpStream,
+    path::Path,
+};
 
 const SEGMENT: &str = "d/member/wal/0000000000000000-0000000000000000.wal";
 const DATABASE: &str = "d/member/snap/db";
@@ -69,11 +74,19 @@ fn a_member_that_is_stopped_soon_after_a_wipe_leaves_its_directory_empty() {
     call.start().until("ready to serve client requests");
 }
 
+/// Both members share one test, because it takes a minute.
 #[test]
-fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose() {
+fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose_unless_its_probes_have_ended() {
+    let (ports @ [client, _], [metrics, _]) = (free_ports(), free_ports());
+    let mut slow_reset = etcd(&format!("{} --listen-metrics-urls={}", flags("a", ports, ""), url(metrics)));
+    let _unprobed = wait_after(&mut slow_reset, |dir| fs::remove_dir_all(dir.join("d/member")));
+    let mut api_server = kit::wait::until(|| TcpStream::connect(("127.0.0.1", client))).unwrap();
+    api_server.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+
     let mut call = etcd(&flags("a", free_ports(), ""));
     let member = wait_after(&mut call, |dir| fs::remove_dir_all(dir.join("d")));
     assert_eq!(member.end().1.code(), Some(1));
+    assert_eq!(fs::read_dir(slow_reset.dir.join("d")).unwrap().count(), 0);
 
     let refused = call.run();
     assert_eq!(refused.code, Some(1));
