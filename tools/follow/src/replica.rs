@@ -9,7 +9,7 @@ use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
 use startup::memory::Sizes;
-use state::{ApplyChecks, Context, Effect, Reply, State, Unreadable};
+use state::{ApplyChecks, Context, Reply, State, Unreadable};
 use terminal::Progress;
 use units::Index;
 
@@ -191,7 +191,7 @@ impl Replica {
             self.state.discard_deferred(ranges);
         }
         self.grown_bytes += entry.data().len() as u64;
-        if matches!(applied.effect, Some(Effect::Compaction { .. }))
+        if self.state.mvcc().compactions_queued() > 0
             && self.grown_bytes >= self.state.read_tx().size_in_use() / GROWTH_DIVISOR
         {
             self.grown_bytes = 0;
@@ -282,24 +282,35 @@ mod tests {
     use proto::{Message as _, etcdserverpb as pb};
     use units::Term;
 
+    /// Like kube-apiserver's, each compaction that frees something closely follows one that does not.
     #[test]
     fn compactions_keep_the_copy_as_small_as_the_member() {
         let mut replica = Replica::open_database(Scratch::new(&std::env::temp_dir()).unwrap()).unwrap();
         for id in 1..=3000 {
             let mut request = pb::InternalRaftRequest { id, ..Default::default() };
-            if id % 100 == 0 {
-                request.compaction =
-                    Some(pb::CompactionRequest { revision: replica.revision(), physical: false });
-            } else {
-                let (key, value) = (format!("{}", id % 1000).into(), vec![7; 8000].into());
-                request.put = Some(pb::PutRequest { key, value, ..Default::default() });
+            match id % 1000 {
+                997 => {
+                    request.delete_range = Some(pb::DeleteRangeRequest {
+                        key: "0".into(),
+                        range_end: ":".into(),
+                        prev_kv: false,
+                    })
+                }
+                turn @ (998 | 999) => {
+                    let revision = replica.revision() - i64::from(turn == 998) * 990;
+                    request.compaction = Some(pb::CompactionRequest { revision, physical: false });
+                }
+                key => {
+                    let (key, value) = (key.to_string().into(), vec![7; 8000].into());
+                    request.put = Some(pb::PutRequest { key, value, ..Default::default() });
+                }
             }
             let entry =
                 Entry::new(EntryType::EntryNormal, Term(2), Index(id), request.encode_to_vec().into());
             replica.apply(&entry, ApplyChecks::All).unwrap();
         }
 
-        // The live keys have 8 MB, and all revisions 24 MB.
+        // The member never holds more than 8 MB of values.
         let bytes = replica.into_snapshot().unwrap().file.metadata().unwrap().len();
         assert!(bytes < 12_000_000, "{bytes}");
     }

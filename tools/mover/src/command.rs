@@ -39,7 +39,7 @@ static FLAGS: [Flag; 10] = [
     Flag::new("to", Kind::Strings, "", "endpoints of the target; by default those of the unfinished move"),
     Flag::bool("yes", "answer yes to each question"),
     Flag::bool("abort", "give the move up, and delete the copy; possible until the target serves"),
-    Flag::bool("finish", "delete the source's keys after the switch, if the target still has them"),
+    Flag::bool("finish", "delete the source's keys after the switch, if the target still knows the move"),
     Flag::string(
         "dest-secret-file",
         "",

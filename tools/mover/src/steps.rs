@@ -360,7 +360,7 @@ impl Mover<'_> {
                 }
             }
             Err(error) => {
-                self.operator.warn(&format!("Cannot check that the target still has the keys: {error}"));
+                self.operator.warn(&format!("Cannot check that the target still knows the move: {error}"));
                 self.confirm("Delete the source's keys anyway?").await?;
                 self.is_confirmed.set(true);
                 Ok(())

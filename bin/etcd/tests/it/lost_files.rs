@@ -1,12 +1,7 @@
 //! A member whose files are deleted, moved or replaced.
 
 use crate::{Member, Signal, Start, etcd, flags, free_ports, url};
-use std::{
-    fs,
-    io::{self, Write},
-    net::TcpStream,
-    path::Path,
-};
+use std::{fs, io, net::TcpStream, path::Path};
 
 const SEGMENT: &str = "d/member/wal/0000000000000000-0000000000000000.wal";
 const DATABASE: &str = "d/member/snap/db";
@@ -80,8 +75,8 @@ fn a_member_whose_files_have_vanished_bootstraps_only_on_purpose_unless_its_prob
     let (ports @ [client, _], [metrics, _]) = (free_ports(), free_ports());
     let mut slow_reset = etcd(&format!("{} --listen-metrics-urls={}", flags("a", ports, ""), url(metrics)));
     let _unprobed = wait_after(&mut slow_reset, |dir| fs::remove_dir_all(dir.join("d/member")));
-    let mut api_server = kit::wait::until(|| TcpStream::connect(("127.0.0.1", client))).unwrap();
-    api_server.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+    kit::wait::until(|| TcpStream::connect(("127.0.0.1", client))).unwrap();
+    assert!(kit::http::Endpoint::loopback(client).request("POST /v3/kv/range").is_err());
 
     let mut call = etcd(&flags("a", free_ports(), ""));
     let member = wait_after(&mut call, |dir| fs::remove_dir_all(dir.join("d")));

@@ -139,7 +139,7 @@ fn the_source_keeps_its_keys_unless_the_target_has_them() {
     a.expect("move /t/ --finish --yes @1", 1, "restored");
 
     b.prepare(&["user add root:secret", "auth enable"]);
-    a.expect("move /t/ --finish @1", 1, "Cannot check that the target still has the keys");
+    a.expect("move /t/ --finish @1", 1, "Cannot check that the target still knows the move");
     a.expect("get / --prefix @1", 0, "/t/k");
     a.expect("move /t/ --finish --yes @1", 0, "Finished");
 }

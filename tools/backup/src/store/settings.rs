@@ -139,6 +139,10 @@ impl Provider {
         self.credentials.iter().any(|names| names.iter().all(|name| variables.contains_key(*name)))
     }
 
+    fn names_credentials(&self, variables: &Variables) -> bool {
+        self.has_credentials(variables) || variables.contains_key("AWS_PROFILE")
+    }
+
     fn is_credential(&self, name: &str) -> bool {
         is_secret(name) || self.credentials.iter().any(|names| names.contains(&name))
     }
@@ -187,7 +191,7 @@ pub fn exported(scheme: &str, may_ask_instance: bool) -> Result<Settings, String
 }
 
 impl Settings {
-    /// Exported credentials come first. The `agent`'s go only to its own endpoint. They come before the caller's profile if
+    /// Credentials that the caller names come first. The `agent`'s go only to its own endpoint. They come before the default profile if
     /// the location came from the agent's file.
     pub fn read(scheme: &str, may_ask_instance: bool, agent: Option<&Agent>) -> Result<Settings, String> {
         let provider = Provider::find(scheme)?;
@@ -203,7 +207,7 @@ impl Settings {
                 .inspect(|_| agent.announce())
         };
         match agent.is_in_use() {
-            true if provider.has_credentials(&provider.exported()) => Settings::of(
+            true if may_ask_instance || provider.names_credentials(&provider.exported()) => Settings::of(
                 &provider,
                 provider.complete(provider.exported(), agent.variables()),
                 may_ask_instance,
