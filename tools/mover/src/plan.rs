@@ -26,7 +26,7 @@ pub const HEADROOM: i64 = 1_000_000_000;
 /// A database takes up to this percentage of the bytes that etcd's estimate gives its keys.
 const STORED_PERCENT: u64 = 125;
 
-/// Who can use the prefix at the target. Users and roles do not move.
+/// The users that can use the prefix at the target. Users and roles do not move.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     AsBefore,
