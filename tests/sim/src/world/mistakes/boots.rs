@@ -48,25 +48,34 @@ impl World {
         }
 
         let intact: Vec<usize> = self.slots().filter(|slot| !emptied.contains(slot)).collect();
-        self.await_state(SERVES_WITHIN, "serving", |world| {
-            match intact.iter().find(|slot| !world.serves(**slot)) {
-                Some(slot) => Err(format!("m{slot} has its data, and waits")),
-                None => Ok(()),
-            }
+        self.on_fair_links(&acknowledged, |world| {
+            world.await_state(SERVES_WITHIN, "serving", |world| {
+                match intact.iter().find(|slot| !world.serves(**slot)) {
+                    Some(slot) => Err(format!("m{slot} has its data, and waits")),
+                    None => Ok(()),
+                }
+            });
         });
         self.check_writes(&acknowledged);
 
         for (slot, volume) in emptied.into_iter().zip(volumes) {
             self.mend(slot, volume);
         }
-        // A resync needs several answers in a row, so on the worst links it must only be safe until they heal.
+        self.on_fair_links(&acknowledged, |world| {
+            let acknowledged = world.ledger().acknowledged.clone();
+            world.await_agreement(&acknowledged);
+        });
+    }
+
+    /// On the worst links the members must only be safe, and the deadline of `wait` begins when the links heal.
+    /// An election by three of five members needs eight messages in a row, and a resync needs more.
+    fn on_fair_links(&mut self, acknowledged: &Writes, wait: impl FnOnce(&mut World)) {
         if self.plan.common.link_quality.lost_permille > 100 {
             self.write_for(20 * SECOND);
-            self.check_writes(&acknowledged);
+            self.check_writes(acknowledged);
             self.env.network.set_link_quality(LinkQuality::RELIABLE);
         }
-        let acknowledged = self.ledger().acknowledged.clone();
-        self.await_agreement(&acknowledged);
+        wait(self);
         self.env.network.set_link_quality(self.plan.common.link_quality);
     }
 
