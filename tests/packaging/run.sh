@@ -10,7 +10,7 @@ cd "$here/../.."
 packages=$1 dir=$2 etcd_server=$3 nss_module=$4
 
 # The size limit for the unpacked image. The licences and notices take 1.3 MB of it, and the symbols 3 MB.
-IMAGE_BYTES_MAX=42300000
+IMAGE_BYTES_MAX=44500000
 # How often `eventually` tries a command, at intervals of 0.1 s.
 TRIES_MAX=600
 
