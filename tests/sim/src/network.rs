@@ -71,6 +71,10 @@ impl Network {
         }
     }
 
+    pub fn link_quality(&self) -> LinkQuality {
+        self.link_quality
+    }
+
     pub fn set_link_quality(&mut self, link_quality: LinkQuality) {
         self.link_quality = link_quality;
     }

@@ -17,7 +17,7 @@ use crate::{
     evidence::Evidence,
     exemption::Exemption,
     machine::{DiskFault, Machine, power_loss},
-    network::Network,
+    network::{LinkQuality, Network},
     plan::Common,
     plant::Bug,
     process::{Cx, Due, Effect, Process},
@@ -258,7 +258,28 @@ pub(crate) trait Simulation: Sized {
     }
 
     /// Runs until `done` succeeds. Fails once `limit` has passed, not counting up to as much time for copying snapshots.
+    ///
+    /// On the worst links the members must only be safe, so the limit begins again on healed ones. An election by three of
+    /// five members needs eight messages in a row, and a resync needs more.
     fn until(
+        &mut self,
+        limit: Micros,
+        mut done: impl FnMut(&mut Self) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let result = self.within(limit, &mut done);
+        let quality = self.env().network.link_quality();
+        if result.is_ok() || quality.lost_permille <= 100 {
+            return result;
+        }
+
+        self.env().network.set_link_quality(LinkQuality::RELIABLE);
+        let result = self.within(limit, done);
+        self.env().network.set_link_quality(quality);
+        result
+    }
+
+    /// One attempt of [`Simulation::until`].
+    fn within(
         &mut self,
         limit: Micros,
         mut done: impl FnMut(&mut Self) -> Result<(), String>,

@@ -114,7 +114,11 @@ impl AutoWorld {
         })?;
 
         self.env.heal_links();
-        self.cue("the old member to serve again", |world| refusal(world).is_none())
+        self.cue("the old member to serve again", |world| {
+            // A peer that has restarted since the recovery does not vote, so the old cluster may never have a leader again.
+            refusal(world).is_none()
+                || world.leader_of(old).is_none() && world.superseded_member(old).is_some()
+        })
     }
 
     /// Heals the network, and then injects some faults.

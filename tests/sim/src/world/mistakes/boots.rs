@@ -6,7 +6,6 @@
 
 use super::{World, ledger::Writes};
 use crate::{
-    network::LinkQuality,
     report::Count,
     schedule::{Micros, SECOND},
     simulation::Simulation,
@@ -48,35 +47,19 @@ impl World {
         }
 
         let intact: Vec<usize> = self.slots().filter(|slot| !emptied.contains(slot)).collect();
-        self.on_fair_links(&acknowledged, |world| {
-            world.await_state(SERVES_WITHIN, "serving", |world| {
-                match intact.iter().find(|slot| !world.serves(**slot)) {
-                    Some(slot) => Err(format!("m{slot} has its data, and waits")),
-                    None => Ok(()),
-                }
-            });
+        self.await_state(SERVES_WITHIN, "serving", |world| {
+            match intact.iter().find(|slot| !world.serves(**slot)) {
+                Some(slot) => Err(format!("m{slot} has its data, and waits")),
+                None => Ok(()),
+            }
         });
         self.check_writes(&acknowledged);
 
         for (slot, volume) in emptied.into_iter().zip(volumes) {
             self.mend(slot, volume);
         }
-        self.on_fair_links(&acknowledged, |world| {
-            let acknowledged = world.ledger().acknowledged.clone();
-            world.await_agreement(&acknowledged);
-        });
-    }
-
-    /// On the worst links the members must only be safe, and the deadline of `wait` begins when the links heal.
-    /// An election by three of five members needs eight messages in a row, and a resync needs more.
-    fn on_fair_links(&mut self, acknowledged: &Writes, wait: impl FnOnce(&mut World)) {
-        if self.plan.common.link_quality.lost_permille > 100 {
-            self.write_for(20 * SECOND);
-            self.check_writes(acknowledged);
-            self.env.network.set_link_quality(LinkQuality::RELIABLE);
-        }
-        wait(self);
-        self.env.network.set_link_quality(self.plan.common.link_quality);
+        let acknowledged = self.ledger().acknowledged.clone();
+        self.await_agreement(&acknowledged);
     }
 
     fn shuffled_hosts(&mut self) -> Vec<usize> {
