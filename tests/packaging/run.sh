@@ -353,7 +353,7 @@ has_object() { [ -n "$(inside find "$2" -name "$1-*.age")" ]; }
 the_backup_unit_waits_for_its_mount() {
     local mount=/etc/systemd/system/srv-late.mount
     inside install -d -o etcd /srv/late
-    echo 'BACKUP_URL="/srv/late/the store"' | write /etc/default/quorate-backup
+    inside sed -i 's|^BACKUP_URL=.*|BACKUP_URL="/srv/late/the store"|' /etc/default/quorate-backup
     printf '[Mount]\nWhat=tmpfs\nWhere=/srv/late\nType=tmpfs\nOptions=broken\n' | write $mount
     inside systemctl daemon-reload
     inside systemctl start etcd.service
