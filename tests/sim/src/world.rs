@@ -424,7 +424,11 @@ impl Simulation for World {
                 self.observe_size(slot);
             }
             Ok(false) => {}
-            Err(fault) => self.faulted(slot, &fault),
+            Err(fault) => {
+                // The turn may have acknowledged a write, and the run may end before another member applies it.
+                _ = self.note_applied(slot);
+                self.faulted(slot, &fault);
+            }
         }
     }
 

@@ -17,6 +17,9 @@ use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeSet;
 use units::{MemberId, Term};
 
+/// For this long after a slow sync of its log, a member takes its whole disk for slow, and gives its database more time.
+const SLOW_SYNC_REMEMBERED: Micros = 10 * SECOND;
+
 /// The members whose clients must make progress, and the bound on their waits.
 #[derive(Debug)]
 struct Demand {
@@ -81,6 +84,10 @@ impl World {
         self.env.count(Count::Ailment(ailment));
         self.env.record(&[43, ailment as u64, slot as u64], || format!("{ailment:?} m{slot}"));
         self.env.tell(format_args!("m{slot} gets a fault that stays: {ailment:?}."));
+        let hang = self.env.machines[slot].longest_hang;
+        if hang > 0 && matches!(ailment, Ailment::HungDatabase | Ailment::SlowDatabase) {
+            demand.wait_max += hang + SLOW_SYNC_REMEMBERED;
+        }
         let slow = Pace::Slow(self.env.draw.between(300 * MS, 2500 * MS));
         let pace = |log, database| DiskPace { log, database };
         match ailment {

@@ -343,23 +343,28 @@ impl World {
 
     /// Records the new revisions in a member's store.
     pub(super) fn observe(&mut self, slot: usize) {
+        if let Err(error) = self.note_applied(slot) {
+            self.faulted(slot, &error.into());
+        }
+    }
+
+    /// Like [`World::observe`], but leaves a failed read to the caller.
+    pub(super) fn note_applied(&mut self, slot: usize) -> Result<(), state::Error> {
         let host = &mut self.hosts[slot];
-        let Some(process) = &mut self.env.machines[slot].process else { return };
+        let Some(process) = &mut self.env.machines[slot].process else { return Ok(()) };
         let revision = process.member().state().revision();
         if revision == host.noted || host.wrongness.is_wrong {
-            return;
+            return Ok(());
         }
         let read = if self.ledger.is_some() { evidence::stored } else { evidence::history };
-        match read(process.server.member_mut().state_mut(), host.noted + 1) {
-            Ok(changes) => {
-                host.noted = revision;
-                match &mut self.ledger {
-                    Some(ledger) => ledger.on_applied(slot, changes),
-                    None => self.env.evidence.note_all(&host.boot.name, changes, self.env.now),
-                }
-            }
-            Err(error) => self.faulted(slot, &state::Error::from_mvcc(error).into()),
+        let changes =
+            read(process.server.member_mut().state_mut(), host.noted + 1).map_err(state::Error::from_mvcc)?;
+        host.noted = revision;
+        match &mut self.ledger {
+            Some(ledger) => ledger.on_applied(slot, changes),
+            None => self.env.evidence.note_all(&host.boot.name, changes, self.env.now),
         }
+        Ok(())
     }
 
     pub(super) fn notice(&mut self, slot: usize, notice: &Notice) {
