@@ -131,6 +131,8 @@ def test_no_compaction(cluster: Patient) -> None:
     for _ in range(QUOTA * 30 // 100 // len(VALUE)):
         cluster.try_ctl("put", "key", text=VALUE)
     # The restart makes the member forget the burst of writes, whose forecast would be the first finding.
+    # The defragmentation commits them, because their replay would count as growth.
+    cluster.ctl("defrag")
     cluster["m1"].restart()
     cluster.cure("no-compaction", 1)
     assert cluster["m1"].flags["auto-compaction-retention"] == "1h"
