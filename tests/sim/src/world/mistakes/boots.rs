@@ -58,6 +58,11 @@ impl World {
         for (slot, volume) in emptied.into_iter().zip(volumes) {
             self.mend(slot, volume);
         }
+        // On the worst links a resync takes long, and must be safe meanwhile.
+        if self.plan.common.link_quality.lost_permille > 100 {
+            self.write_for(20 * SECOND);
+            self.check_writes(&acknowledged);
+        }
         let acknowledged = self.ledger().acknowledged.clone();
         self.await_agreement(&acknowledged);
     }
