@@ -105,7 +105,8 @@ impl AutoWorld {
         let Some(slot) = self.leader_of(old).filter(|slot| self.has_dispute(*slot)) else { return Ok(()) };
         let refusal = |world: &AutoWorld| world.env.process(slot).and_then(|it| it.server.api().refusal());
 
-        self.until(20 * ELECTION, |world| {
+        // Refusing needs no peer, so bad links excuse no delay.
+        self.within(20 * ELECTION, |world| {
             // The end of an earlier fault may heal the links.
             world.env.cut_links(slot, true, true);
             ensure(refusal(world) == Some(ClientRefusal::Superseded), || {

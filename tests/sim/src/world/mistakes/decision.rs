@@ -14,6 +14,7 @@ const AGREED_WITHIN: Micros = 60 * SECOND;
 
 impl World {
     pub(super) fn decide(&mut self) {
+        self.have_faults_ended = true;
         self.ledger().copies.iter_mut().for_each(|copy| copy.has_alerted = false);
         self.env.at(self.env.now + NOTICED_WITHIN, Event::Nothing);
         self.run_for(NOTICED_WITHIN);
