@@ -13,7 +13,7 @@ use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{Message, leasepb};
 use shares::Hold;
-use std::collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 /// Maximum TTL of a lease in seconds.
 pub const TTL_MAX_S: i64 = 9_000_000_000;
@@ -66,9 +66,8 @@ impl Lease {
 #[derive(Debug, Default)]
 pub struct Leases {
     by_id: BTreeMap<i64, Lease>,
-    /// The lease ID of each attached key. Clients choose the keys, so the hasher is randomly keyed. Do not iterate over
-    /// this map: its random order would break determinism.
-    by_key: HashMap<Bytes, i64>,
+    /// The lease ID of each attached key.
+    by_key: BTreeMap<Bytes, i64>,
     /// Minimum TTL in seconds; shorter TTLs are raised to it.
     ttl_min_s: i64,
     /// The number of leases that have keys.
@@ -187,10 +186,6 @@ impl Leases {
     }
 
     pub(crate) fn detach(&mut self, key: &[u8]) {
-        // Every put and delete calls this function, so skip hashing the key if no key has a lease.
-        if self.by_key.is_empty() {
-            return;
-        }
         if let Some(id) = self.by_key.remove(key) {
             let lease = self.by_id.get_mut(&id).expect("a key is attached to a lease that exists");
             lease.keys.remove(key);

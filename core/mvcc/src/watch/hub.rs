@@ -14,15 +14,15 @@ use super::{
 use crate::{Change, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
 use rustc_hash::FxHashMap;
-use std::collections::btree_map;
+use std::collections::{BTreeMap, btree_map};
 
 /// Maximum number of watchers that one call of [`Hub::remove_closed`] or [`Hub::catch_up`] handles, about a
 /// millisecond of work.
 pub const WATCHERS_PER_SLICE: usize = 1024;
 
-/// Closing a watch stream frees up to this many of its watchers immediately, which for a typical stream is all of them.
-/// [`Hub::remove_closed`] frees the rest later.
-const WATCHERS_PER_CLOSE: usize = 16;
+/// Closing a watch stream frees its watchers immediately if they take at most this many bytes, as those of a typical
+/// stream do. Otherwise [`Hub::remove_closed`] frees them later.
+const BYTES_PER_CLOSE: usize = 16 * WATCHER_BYTES;
 
 /// Limits the (watcher, change) pairs that are collected for one applied entry to this many (4 MB), plus one per change.
 /// Without a limit, a large delete under a prefix with many watchers would need one pair for every key and every watcher.
@@ -180,7 +180,7 @@ struct Match {
 /// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused.
 #[derive(Debug, Default)]
 pub struct Hub {
-    watchers: FxHashMap<usize, Watcher>,
+    watchers: BTreeMap<usize, Watcher>,
     /// Approximate bytes of memory of all watchers.
     bytes: usize,
     streams: FxHashMap<StreamId, Stream>,
@@ -214,16 +214,15 @@ impl Hub {
         self.streams.entry(stream).or_insert_with(|| Stream::new(stream, &self.behind));
     }
 
-    /// Ends a watch stream. If it has many watchers, later calls of [`Hub::remove_closed`] free most of them.
+    /// Ends a watch stream. If it has many watchers, later calls of [`Hub::remove_closed`] free them.
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };
         self.behind.remove_all(&mut closed);
 
-        let mut keys = closed.watchers.into_values();
-        for key in keys.by_ref().take(WATCHERS_PER_CLOSE) {
-            self.drop_watcher(key);
-        }
-        if keys.len() > 0 {
+        let keys = closed.watchers.into_values();
+        if closed.bytes <= BYTES_PER_CLOSE {
+            keys.for_each(|key| self.drop_watcher(key));
+        } else {
             self.closed.push(keys);
         }
     }
@@ -232,9 +231,10 @@ impl Hub {
         !self.closed.is_empty()
     }
 
-    /// Frees up to [`WATCHERS_PER_SLICE`] watchers of closed streams.
+    /// Frees up to [`WATCHERS_PER_SLICE`] watchers of closed streams, and fewer if their keys take long to compare.
     pub fn remove_closed(&mut self) {
-        for _ in 0..WATCHERS_PER_SLICE {
+        let bytes_before = self.bytes;
+        while bytes_before - self.bytes < WATCHERS_PER_SLICE * WATCHER_BYTES {
             let Some(keys) = self.closed.last_mut() else { return };
             match keys.next() {
                 Some(key) => self.drop_watcher(key),

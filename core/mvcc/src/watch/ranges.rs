@@ -1,15 +1,14 @@
-//! Finds the watchers of a key: single keys in a hash map, and ranges in an interval tree.
+//! Finds the watchers of a key: single keys in an ordered map, and ranges in an interval tree.
 
 use crate::{KeyRange, RangeEnd};
 use bytes::Bytes;
 use intervals::{End, Interval, Intervals};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 #[derive(Debug, Default)]
 pub struct Ranges {
-    /// The watchers of single keys. Clients choose the keys, so the hasher is randomly keyed. Do not iterate over this
-    /// map: its random order would break determinism.
-    keys: HashMap<Bytes, BTreeSet<usize>>,
+    /// The watchers of single keys.
+    keys: BTreeMap<Bytes, BTreeSet<usize>>,
     intervals: Intervals<usize>,
 }
 
@@ -33,10 +32,10 @@ impl Ranges {
     pub fn remove(&mut self, range: &KeyRange, watcher: usize) {
         if let Some(interval) = interval(range) {
             self.intervals.remove(&interval, &watcher);
-        } else if let Some(watchers) = self.keys.get_mut(&range.key) {
-            watchers.remove(&watcher);
-            if watchers.is_empty() {
-                self.keys.remove(&range.key);
+        } else if let Entry::Occupied(mut watchers) = self.keys.entry(range.key.clone()) {
+            watchers.get_mut().remove(&watcher);
+            if watchers.get().is_empty() {
+                watchers.remove();
             }
         }
     }

@@ -23,15 +23,28 @@ fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
         let mut hub = hub_with(3 * WATCHERS_PER_SLICE, "a", end, start_revision, 1);
         hub.close(1);
         assert_eq!((hub.stream_count(), hub.slow_count(), hub.may_catch_up()), (0, 0, false));
-        for _ in 0..3 {
+        for _ in 0..4 {
             let changes = world.put("a", "v");
             hub.notify(&changes, &world.mvcc, &mut world.buffer);
             assert!(hub.take().is_empty() && hub.has_closed());
             let before = hub.watcher_count();
             hub.remove_closed();
-            assert_eq!(hub.watcher_count(), before.saturating_sub(WATCHERS_PER_SLICE));
+            assert!(before - hub.watcher_count() <= WATCHERS_PER_SLICE);
         }
         assert_eq!((hub.watcher_count(), hub.bytes(), hub.has_closed()), (0, 0, false));
+    }
+}
+
+#[test]
+fn watchers_of_long_keys_are_freed_in_smaller_slices() {
+    for (key_bytes, expected) in [(1, [0, 0, 0]), (1 << 20, [3, 2, 1])] {
+        let mut hub = hub_with(3, &"k".repeat(key_bytes), "", 0, 1);
+        hub.close(1);
+        for count in expected {
+            assert_eq!(hub.watcher_count(), count);
+            hub.remove_closed();
+        }
+        assert_eq!(hub.bytes(), 0);
     }
 }
 

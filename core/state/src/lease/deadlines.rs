@@ -7,7 +7,7 @@
 //! that wait in `expired`.
 
 use super::{Event, Lease, Leases};
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use units::Time;
 
 /// Maximum number of leases that one call of [`Deadlines::find_expired`] examines, a millisecond or two of work.
@@ -77,9 +77,8 @@ pub struct Deadlines {
     timing: Timing,
     /// True while this member is the leader, and so tracks expiry.
     primary: bool,
-    /// The deadline of each lease. Clients choose the IDs, so the hasher is randomly keyed. Do not iterate over this
-    /// map: its random order would break determinism.
-    by_id: HashMap<i64, Deadline>,
+    /// The deadline of each lease.
+    by_id: BTreeMap<i64, Deadline>,
     /// For each lease, the time at which it is next checked for expiry, and its ID. The earliest is first.
     by_time: BTreeSet<(Time, i64)>,
     /// The expired leases whose revocation is yet to be proposed: those that have keys, and then the others. A lease that

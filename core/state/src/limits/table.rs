@@ -10,10 +10,9 @@ use super::{
     cost,
     patterns::{Match, Patterns},
 };
-use foldhash::HashMap;
 use messages::limits::{Pattern, RULES, Setting, Size};
 use mvcc::KeyValueRef;
-use std::mem;
+use std::{collections::BTreeMap, mem};
 
 /// The estimated bytes of memory for one rule, or for one tracked folder of a wildcard rule, excluding its name.
 const ENTRY_BYTES: usize = 96;
@@ -34,7 +33,7 @@ struct Sums {
     /// The bytes under a rule without a wildcard.
     whole: i64,
     /// The bytes of each folder of a wildcard rule that stores something, by [`Match::folder`].
-    folders: HashMap<Box<[u8]>, i64>,
+    folders: BTreeMap<Box<[u8]>, i64>,
     memory_bytes: usize,
 }
 
@@ -75,7 +74,7 @@ impl Rule {
         Some((*sum).max(0).unsigned_abs())
     }
 
-    /// Yields the folder and the bytes of each prefix that this rule for `pattern` counts, in no particular order.
+    /// Yields the folder and the bytes of each prefix that this rule for `pattern` counts.
     pub fn uses(&self, pattern: Pattern<'_>) -> impl Iterator<Item = (&[u8], u64)> {
         let whole = pattern.tail.is_none().then_some((&b""[..], self.sums.whole));
         let folders = self.sums.folders.iter().map(|(folder, sum)| (&**folder, *sum));

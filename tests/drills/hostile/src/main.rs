@@ -23,6 +23,9 @@ use target::{Setup, Target};
 
 /// Resident memory that no member may exceed, in bytes.
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
+/// The default budget of a large host. Giving it also keeps the watchers' share from growing with the host's memory, so that
+/// [`RESIDENT_BYTES_MAX`] holds on every host. The loads of [`growth`] run with the default shares.
+const BUDGET: &str = "--quorate-client-memory-bytes=536870912";
 /// The longest that a write on an established connection may take during an attack.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 /// The longest that a new client may take in total for two requests, including connecting: a put on the client port,
@@ -62,15 +65,15 @@ fn main() -> ExitCode {
 }
 
 fn run(options: Options) -> Result<(), String> {
-    let mut target = Target::new(options.setup)?;
     let Some(name) = options.only else {
+        let mut target = Target::new(options.setup, &[BUDGET])?;
         return attacks::ALL.iter().try_for_each(|attack| withstand(&mut target, attack));
     };
     if let Some(attack) = attacks::ALL.iter().find(|attack| attack.name == name) {
-        return withstand(&mut target, attack);
+        return withstand(&mut Target::new(options.setup, &[BUDGET])?, attack);
     }
     let load = growth::ALL.iter().find(|load| load.name == name);
-    load.ok_or(format!("there is no attack or load {name}"))?.check(&target)
+    load.ok_or(format!("there is no attack or load {name}"))?.check(&Target::new(options.setup, &[])?)
 }
 
 fn withstand(target: &mut Target, attack: &Attack) -> Result<(), String> {

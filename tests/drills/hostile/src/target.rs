@@ -36,7 +36,7 @@ pub struct Target {
 
 impl Target {
     /// Starts members with empty directories and waits until they have a leader.
-    pub fn new(setup: Setup) -> Result<Target, String> {
+    pub fn new(setup: Setup, flags: &[&str]) -> Result<Target, String> {
         let cluster = kit::Cluster::new(&kit::Setup {
             addresses: Addresses::Ports(setup.port),
             has_client_tls: true,
@@ -45,6 +45,7 @@ impl Target {
             // An attack must not cause an election under the usual timeout.
             timing: Timing::Etcd,
             descriptors: Some(setup.descriptors),
+            flags: flags.iter().map(ToString::to_string).collect(),
             ..kit::Setup::new(&setup.server, MEMBERS, &setup.dir)
         })?;
         let mut target = Target { identity: Identity::load(&setup.dir), setup, cluster };

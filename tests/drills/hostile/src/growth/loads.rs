@@ -15,8 +15,10 @@ use proto::{
 };
 use std::io;
 
-pub const ALL: [Load; 11] = [
+pub const ALL: [Load; 13] = [
     load("watchers of a key", 20_000, watchers_of_one_key),
+    load("watchers of many keys", 200_000, watchers_of_many_keys),
+    load("watchers of long keys", 4000, watchers_of_long_keys),
     load("canceled watchers", 10_000, canceled_watchers),
     load("progress requests", 5000, progress_requests),
     load("prefix watchers", 10_000, prefix_watchers),
@@ -49,6 +51,16 @@ fn chosen_id(n: usize) -> i64 {
 
 fn watchers_of_one_key(client: &mut Client, count: usize) -> io::Result<()> {
     client.watch(0..count, |_| create("k".into(), String::new(), 0))
+}
+
+fn watchers_of_many_keys(client: &mut Client, count: usize) -> io::Result<()> {
+    client.watch(0..count, |n| create(format!("k{n}"), String::new(), 0))
+}
+
+/// A batch of these requests would exceed the connection's window, so it sends them one by one.
+fn watchers_of_long_keys(client: &mut Client, count: usize) -> io::Result<()> {
+    let stem = "w".repeat(60_000);
+    (0..count).try_for_each(|n| client.watch(n..n + 1, |n| create(format!("{stem}{n}"), String::new(), 0)))
 }
 
 fn canceled_watchers(client: &mut Client, count: usize) -> io::Result<()> {
