@@ -234,7 +234,10 @@ impl Hub {
     /// Frees up to [`WATCHERS_PER_SLICE`] watchers of closed streams, and fewer if their keys take long to compare.
     pub fn remove_closed(&mut self) {
         let bytes_before = self.bytes;
-        while bytes_before - self.bytes < WATCHERS_PER_SLICE * WATCHER_BYTES {
+        for _ in 0..WATCHERS_PER_SLICE {
+            if bytes_before - self.bytes >= WATCHERS_PER_SLICE * WATCHER_BYTES {
+                return;
+            }
             let Some(keys) = self.closed.last_mut() else { return };
             match keys.next() {
                 Some(key) => self.drop_watcher(key),

@@ -139,8 +139,10 @@ fn the_memory_of_watchers_is_known() {
     assert_eq!(hub.bytes(), all);
     hub.cancel(1, id, 5);
     hub.close(2);
+    hub.remove_closed();
     assert_eq!(hub.bytes(), long.bytes());
     hub.close(1);
+    hub.remove_closed();
     assert_eq!(hub.bytes(), 0);
 }
 

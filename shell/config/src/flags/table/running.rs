@@ -108,7 +108,7 @@ pub const ROWS: &[Row] = &[
         Quorate,
         "Memory budget for pending client requests and responses; also the maximum response size. Recent \
          log entries and watchers each have a separate budget of the same size. 0 means a quarter of the \
-         machine's or container's memory (an eighth for log entries), at most 512 MiB.",
+         machine's or container's memory (an eighth for log entries), at most 512 MiB except for watchers.",
     )
     .unit("bytes"),
     row(

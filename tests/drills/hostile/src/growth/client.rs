@@ -103,6 +103,11 @@ impl Client {
         if !has_watchers(self.address)? {
             return Err(io::Error::other("the watch stream has ended early"));
         }
+        if metric(self.address, "quorate_client_memory_refused_watchers_total")? > Some(0.0) {
+            return Err(io::Error::other(
+                "the member has refused watchers; the loads need a host with 16 GiB",
+            ));
+        }
         drop(self.connection);
         let until = Instant::now() + RELEASE_MAX;
         while Instant::now() < until {
@@ -116,7 +121,11 @@ impl Client {
 }
 
 fn has_watchers(address: SocketAddr) -> io::Result<bool> {
-    Ok(Endpoint::new(address).metrics()?.value("etcd_debugging_mvcc_watcher_total") != Some(0.0))
+    Ok(metric(address, "etcd_debugging_mvcc_watcher_total")? != Some(0.0))
+}
+
+fn metric(address: SocketAddr, name: &str) -> io::Result<Option<f64>> {
+    Ok(Endpoint::new(address).metrics()?.value(name))
 }
 
 /// Returns the frames of a new call with one request.

@@ -15,7 +15,7 @@ use proto::{
 };
 use std::io;
 
-pub const ALL: [Load; 13] = [
+pub const ALL: [Load; 14] = [
     load("watchers of a key", 20_000, watchers_of_one_key),
     load("watchers of many keys", 200_000, watchers_of_many_keys),
     load("watchers of long keys", 4000, watchers_of_long_keys),
@@ -26,6 +26,7 @@ pub const ALL: [Load; 13] = [
     load("health watchers", 20_000, health_watchers),
     load("election observers", 3000, election_observers),
     load("chosen lease IDs", 5000, chosen_lease_ids),
+    load("leased keys", 200_000, leased_keys),
     load("keys of a lease", 5000, keys_of_a_lease),
     load("users and roles", 2000, users_and_roles),
     Load { prepare: enable_auth, ..load("unknown tokens", 10_000, unknown_tokens) },
@@ -111,17 +112,24 @@ fn chosen_lease_ids(client: &mut Client, count: usize) -> io::Result<()> {
     client.call_all("/etcdserverpb.Lease/LeaseRevoke", count, |n| pb::LeaseRevokeRequest { id: chosen_id(n) })
 }
 
-fn keys_of_a_lease(client: &mut Client, count: usize) -> io::Result<()> {
-    let connection = &mut client.connection;
-    call(connection, "/etcdserverpb.Lease/LeaseGrant", &pb::LeaseGrantRequest { id: 1, ttl: 600 })?;
+/// Attaches keys to a new lease, whose ID is their count.
+fn leased_keys(client: &mut Client, count: usize) -> io::Result<()> {
+    let (connection, lease) = (&mut client.connection, count as i64);
+    call(connection, "/etcdserverpb.Lease/LeaseGrant", &pb::LeaseGrantRequest { id: lease, ttl: 3600 })?;
     for first in (0..count).step_by(STEP) {
-        let put = |n| pb::PutRequest { key: format!("leased{n}").into(), lease: 1, ..Default::default() };
+        let put = |n| pb::PutRequest { key: format!("leased{n}").into(), lease, ..Default::default() };
         let operations =
             (first..first + STEP).map(|n| pb::RequestOp { request: Some(Request::RequestPut(put(n))) });
         let txn = pb::TxnRequest { success: operations.collect(), ..Default::default() };
         call(connection, "/etcdserverpb.KV/Txn", &txn)?;
     }
-    call(connection, "/etcdserverpb.Lease/LeaseRevoke", &pb::LeaseRevokeRequest { id: 1 })
+    Ok(())
+}
+
+fn keys_of_a_lease(client: &mut Client, count: usize) -> io::Result<()> {
+    leased_keys(client, count)?;
+    let revoke = pb::LeaseRevokeRequest { id: count as i64 };
+    call(&mut client.connection, "/etcdserverpb.Lease/LeaseRevoke", &revoke)
 }
 
 fn auth(method: &str) -> String {
