@@ -21,6 +21,8 @@ fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
     for (end, start_revision) in [("", 0), ("b", 0), ("", 1)] {
         let mut world = World::new();
         let mut hub = hub_with(3 * WATCHERS_PER_SLICE, "a", end, start_revision, 1);
+        let bytes = create("a", end, start_revision).bytes();
+        let slice = (WATCHERS_PER_SLICE * (bytes - "a".len() - end.len())).div_ceil(bytes);
         hub.close(1);
         assert_eq!((hub.stream_count(), hub.slow_count(), hub.may_catch_up()), (0, 0, false));
         for _ in 0..4 {
@@ -29,7 +31,7 @@ fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
             assert!(hub.take().is_empty() && hub.has_closed());
             let before = hub.watcher_count();
             hub.remove_closed();
-            assert!(before - hub.watcher_count() <= WATCHERS_PER_SLICE);
+            assert_eq!(hub.watcher_count(), before.saturating_sub(slice));
         }
         assert_eq!((hub.watcher_count(), hub.bytes(), hub.has_closed()), (0, 0, false));
     }

@@ -103,7 +103,7 @@ impl Client {
         if !has_watchers(self.address)? {
             return Err(io::Error::other("the watch stream has ended early"));
         }
-        if metric(self.address, "quorate_client_memory_refused_watchers_total")? > Some(0.0) {
+        if metric(self.address, "quorate_client_memory_refused_watchers_total")? != Some(0.0) {
             return Err(io::Error::other(
                 "the member has refused watchers; the loads need a host with 16 GiB",
             ));
