@@ -54,15 +54,16 @@ impl ConnectionWorker {
         }
 
         let mut holders = Vec::new();
-        // A single response may be as large as the whole budget.
-        let mut tolerated = 0;
+        let mut largest = 0;
         for (slot, connection) in &mut self.connections {
             if let Some(since) = connection.unread_since() {
-                tolerated = tolerated.max(connection.unsent().all.own);
+                largest = largest.max(connection.unsent().all.own);
                 holders.push((since, slot));
             }
         }
         holders.sort_unstable();
+        // A single response may be as large as the whole budget. A client that holds more asks faster than it reads.
+        let tolerated = largest.min(self.service.limits.budget.response_bytes_max() / 2);
 
         for (since, slot) in holders {
             let age = now.saturating_duration_since(since);

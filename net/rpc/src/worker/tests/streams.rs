@@ -73,6 +73,37 @@ fn an_unread_stream_neither_congests_nor_ends_its_connection() {
 }
 
 #[test]
+fn a_stream_that_is_read_slower_than_it_grows_is_evicted() {
+    let mut harness = Harness::new();
+    let [slow, _idle] = open(&mut harness, 100);
+    let mut closed = Vec::new();
+    let mut responses = 0;
+    while closed.is_empty() {
+        assert!(harness.budget.used() < 4 * harness.budget.limit(), "after {responses} responses");
+        let mut outbox = Outbox::new(1);
+        outbox.send(slow, |out| out.resize(RESPONSE_BYTES, 0));
+        harness.worker.deliver(&mut outbox.batches_mut()[0]);
+        responses += 1;
+
+        harness.clients[0].write_all(&frame(8, 0, slow.stream, &8000_u32.to_be_bytes())).unwrap();
+        harness.worker.connections[0].flags.readable = true;
+        harness.worker.read(0, harness.start);
+        harness.worker.flush();
+        harness.read(0, RESPONSE_BYTES);
+
+        harness.worker.evict_excess(harness.start);
+        closed = harness.closed();
+    }
+
+    assert_eq!(closed, [slow]);
+    assert!(
+        responses * RESPONSE_BYTES > 3 * harness.budget.limit(),
+        "one response may be as large as the budget"
+    );
+    assert_eq!(harness.worker.connections[0].calls(), 1);
+}
+
+#[test]
 fn only_a_message_without_progress_times_out() {
     let mut harness = Harness::new();
     let [stopped, trickling, idle] = open(&mut harness, 100);
