@@ -173,7 +173,8 @@ def test_signals(host, programs, server):
         assert serves(host, address)
 
     locked = [etcd.with_name("etcdctl"), "lock", "name", "--"]
-    host.run(*locked, "sh", "-ec", "; ".join(f"kill -{number:d} $PPID" for number in HARMLESS))
+    # Our etcdctl passes these two on to its command.
+    host.run(*locked, "sh", "-ec", "trap '' USR1 USR2; " + "; ".join(f"kill -{number:d} $PPID" for number in HARMLESS))
     status = host.run(*locked, "cat", "/proc/self/status").stdout
     for field in ["SigIgn", "SigBlk"]:
         mask = int(re.search(rf"{field}:\s+(\w+)", status)[1], 16)
